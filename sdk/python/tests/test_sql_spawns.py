@@ -11,7 +11,7 @@ import pytest
 from sql_fixtures import health_of
 
 import weir.sql
-from weir._sql import background, streak
+from weir._sql import background, streak, task_errors
 
 pytestmark = pytest.mark.filterwarnings("ignore::pytest.PytestUnhandledThreadExceptionWarning")
 
@@ -20,6 +20,7 @@ pytestmark = pytest.mark.filterwarnings("ignore::pytest.PytestUnhandledThreadExc
 def no_delay(monkeypatch):
     monkeypatch.setattr(streak, "STREAK_STALL", 0)
     monkeypatch.setattr(background, "ENDED_STALL", 0)
+    monkeypatch.setattr(task_errors, "READ_WITHIN", 0.005)
     monkeypatch.setattr(threading, "excepthook", lambda _: None)
     background._watch_threads.cache_clear()
 
@@ -100,6 +101,11 @@ async def awaited_thread(work, rows):
         await asyncio.to_thread(work, rows)
 
 
+async def awaited_task(work, rows):
+    with suppress(ValueError):
+        await asyncio.create_task(call(work, rows))
+
+
 async def optional_pool(work, rows):
     with weir.sql.optional_step():
         await pool(work, rows)
@@ -129,12 +135,12 @@ def test_a_consumer_that_dies_before_any_block_is_reported(weir_cluster, start, 
     assert healths(weir_cluster, start, work, "x.") == [health, "ok"]
 
 
-@pytest.mark.parametrize("start", [thread, pool, unread_map, callback])
+@pytest.mark.parametrize("start", [thread, pool, unread_map, callback, task, to_thread, executor])
 def test_jobs_for_single_rows_are_reported_if_they_all_fail(weir_cluster, start):
     assert healths(weir_cluster, start, charge, "xxxx.xxxxx.") == ["ok"] * 9 + ["warning", "ok"]
 
 
-@pytest.mark.parametrize("start", [read_exception, read_first_of_map, awaited_thread, optional_pool])
+@pytest.mark.parametrize("start", [read_exception, read_first_of_map, awaited_thread, awaited_task, optional_pool])
 def test_an_error_that_the_handler_receives_or_calls_optional_is_no_lost_work(weir_cluster, start):
     assert set(healths(weir_cluster, start, consume, "x" * 6)) == {"ok"}
 

@@ -99,7 +99,7 @@ def _current_task() -> "asyncio.Task[Any] | None":
     return asyncio.current_task(loop) if loop else None
 
 
-def _has_failed_unnoticed(task: Any) -> bool:
+def has_failed_unnoticed(task: Any) -> bool:
     """Reads private attributes, because `exception()` would itself count as retrieving the error."""
     return bool(task._log_traceback) or hasattr(task._exception, _ONLY_LOGGED)
 
@@ -116,14 +116,14 @@ def _unnoticed_error(task: Any) -> BaseException | None:
             task.result()
     except asyncio.CancelledError as error:
         return error if was_in_loop(error) else None
-    return task._exception if _has_failed_unnoticed(task) else None
+    return task._exception if has_failed_unnoticed(task) else None
 
 
 def _on_task_done(task: Any) -> None:
     latest = _latest_blocks.pop(task, None)
     if not latest or not (shard := latest.shard()):
         return
-    if _was_cancelled_by_accident(task) or (_has_failed_unnoticed(task) and latest.is_lost_work(task._exception)):
+    if _was_cancelled_by_accident(task) or (has_failed_unnoticed(task) and latest.is_lost_work(task._exception)):
         source = latest.source
         ownership_of(shard).attachments[source] = task
         task.get_loop().call_later(ENDED_STALL, _review_task, shard, source, id(task), now())

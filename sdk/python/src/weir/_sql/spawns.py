@@ -17,7 +17,7 @@ from weakref import WeakSet
 
 from weir._calls import in_call, must_fence
 from weir._shard import Shard, ownership_of
-from weir._sql import background, pool_jobs
+from weir._sql import background, pool_jobs, task_errors
 from weir._sql.control_flow import STANDARD_LIBRARY, function_of
 from weir._sql.failing import Attempt
 from weir._sql.inherited import inheriting
@@ -63,7 +63,7 @@ def submit_followed(receiver: object, function: object, caller: FrameType, submi
     with NewJob(shard, work, receiver) as job:
         future = submit()
     job.end_with(future)
-    (pool_jobs.follow if isinstance(future, Future) else background.note_spawn)(shard, future, work)
+    (pool_jobs.follow if isinstance(future, Future) else task_errors.follow)(shard, future, work)
     return future
 
 
@@ -111,7 +111,7 @@ def _follow_tasks() -> None:
         with NewJob(shard, work) as job:
             task = original(coro, **options)
         job.end_with(task)
-        background.note_spawn(shard, task, work)
+        task_errors.follow(shard, task, work)
         return task
 
     _followed_loops.add(loop)
