@@ -8,7 +8,7 @@ from contextlib import nullcontext
 from fractions import Fraction
 
 import pytest
-from sql_queue import Queue, Row, charge
+from sql_queue import Queue, Row, charge, post
 
 import weir.sql
 
@@ -182,3 +182,15 @@ def test_rows_that_may_be_filtered_excuse_errors_only_for_some_minutes(queue, la
         queue.time += 9
 
     assert set(queue.run(with_drafts, style, 60, 1, arrivals)[50:]) == {health}
+
+
+@pytest.mark.parametrize("layout", ["one_block", "between_blocks"])
+def test_a_return_after_the_failing_check_may_give_the_row_up(queue, layout):
+    def send(row):
+        if post(row):
+            return "sent"
+        if row.attempts >= 0:
+            raise ValueError("try again")
+        return "given up"
+
+    assert "ok" not in queue.run(layout, lambda row, save: save(send(row)), 60, 1)[40:]

@@ -63,7 +63,10 @@ def submit_followed(receiver: object, function: object, caller: FrameType, submi
     with NewJob(shard, work, receiver) as job:
         future = submit()
     job.end_with(future)
-    (pool_jobs.follow if isinstance(future, Future) else task_errors.follow)(shard, future, work)
+    if isinstance(future, Future):
+        pool_jobs.follow(shard, future, work)
+    else:
+        task_errors.follow(shard, future, work)
     return future
 
 
