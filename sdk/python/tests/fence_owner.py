@@ -14,7 +14,7 @@ import logging
 import sqlite3
 import sys
 import warnings
-from contextlib import AsyncExitStack, ExitStack, suppress
+from contextlib import AsyncExitStack, ExitStack, closing, suppress
 
 import asyncpg
 import django.db.transaction
@@ -200,6 +200,14 @@ class Actions:
                 step()
 
 
+def default_isolation(address):
+    """With asyncpg, SQLAlchemy 1.4 overrides the database's default level, on which the serialization case relies."""
+    if not sqlalchemy.__version__.startswith("1."):
+        return {}
+    with closing(connect("psycopg", address)) as connection:
+        return {"isolation_level": connection.execute("SHOW default_transaction_isolation").fetchone()[0].upper()}
+
+
 class AsyncOwner:
     """Is Owner for the drivers "asyncpg" and "async-psycopg"."""
 
@@ -211,7 +219,7 @@ class AsyncOwner:
             self.db = weir.sql.AsyncDatabase(lambda: connect_async(self.driver, address), idle_timeout=idle_timeout)
             self.close = self.db.close
         else:
-            engine = async_engine_for(self.driver, address)
+            engine = async_engine_for(self.driver, address, **default_isolation(address))
             self.db = weir.sqlalchemy.AsyncDatabase(engine, idle_timeout=idle_timeout)
             self.close = engine.dispose
 
