@@ -13,15 +13,28 @@ from weir import _open_jobs, _shard, _silence
 from weir._calls import Call
 from weir._open_calls import OpenCalls
 from weir._shard import ownership_of
-from weir._sql import hangs, new_job
+from weir._sql import hangs, new_job, silent_job
 
-LIBRARY = {"__name__": "client", "Future": asyncio.Future}
+LIBRARY = {"__name__": "client", "Future": asyncio.Future, "sleep": asyncio.sleep}
 exec(compile("""
 def request(response):
     response.wait()
 
 async def async_request():
     await Future()
+
+def short_request(response):
+    return response.wait(0.001)
+
+async def async_short_request():
+    await sleep(0.001)
+
+async def retry(attempt):
+    while True:
+        try:
+            return await attempt()
+        except Exception:
+            await sleep(0.001)
 """, "site-packages/client.py", "exec"), LIBRARY)
 
 
@@ -31,9 +44,11 @@ class Handler:
     def __init__(self, monkeypatch):
         self.shard, self.response, self.pool = made_up_shard("g", 1), threading.Event(), ThreadPoolExecutor(2)
         self.request = partial(LIBRARY["request"], self.response)
+        self.short_request = partial(LIBRARY["short_request"], self.response)
+        self.release = lambda: None
         self.started, self.tasks, self.skipped = threading.Semaphore(0), [], 0
         clock = _silence.now
-        for module in (_open_jobs, _shard, _silence, new_job):
+        for module in (_open_jobs, _shard, _silence, new_job, silent_job):
             monkeypatch.setattr(module, "now", lambda: clock() + self.skipped)
 
     def run(self, function, **options):
@@ -46,20 +61,26 @@ class Handler:
             finally:
                 self.shard.stopping.set()
                 self.response.set()
+                self.release()
                 self.pool.shutdown()
 
         self.silence = _silence.JobSilence(self.shard, weir.Config("g", **options))
         return asyncio.run(main())
 
     async def warning_after_100_seconds(self, has_progress=True):
-        for _ in range(20):
+        return [warning async for warning in self.warnings_for(100, has_progress)][-1]
+
+    async def warnings_for(self, seconds, has_progress=True):
+        for _ in range(seconds // 5):
             await asyncio.sleep(0.005)
             self.skipped += 5
             if has_progress:
                 self.shard.progress()
             self.silence.review()
-            hangs._prober(os.getpid()).submit(int).result()
-        return getattr(ownership_of(self.shard).report(), "detail", "")
+            probed = threading.Event()
+            hangs._probes(os.getpid()).put(probed.set)
+            probed.wait()
+            yield getattr(ownership_of(self.shard).report(), "detail", "")
 
     def upload_pages(self):
         while not self.response.is_set():

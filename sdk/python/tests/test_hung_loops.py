@@ -116,7 +116,7 @@ def test_a_task_is_reported_if_it_has_stopped_polling(handler, store, loop, crea
 
     db = weir.sql.AsyncDatabase(lambda: connect_async("asyncpg", store.address))
     handler.shard = store.shard(1)
-    assert handler.run(handle) == [loop not in IDLE, loop is sends_rows]
+    assert handler.run(handle) == [loop not in IDLE] * 2
 
 
 @pytest.mark.parametrize("store", ["sqlite3"], indirect=True)

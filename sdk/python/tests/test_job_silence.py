@@ -10,7 +10,9 @@ from hang_fixtures import LIBRARY
 from sql_fixtures import connect_async
 
 import weir.sql
-from weir._shard import ownership_of
+from weir._lease import now
+from weir._shard import ERRORS_CAUGHT, ownership_of
+from weir._sql import hangs
 from weir.testing import eventually
 
 request = LIBRARY["async_request"]
@@ -236,3 +238,29 @@ def test_a_thread_that_sleeps_between_endless_retries_is_reported(handler):
         return await handler.warning_after_100_seconds()
 
     assert "jobs of retry may hang" in handler.run(handle)
+
+
+def test_a_job_is_reported_for_as_long_as_its_probe_fails(handler, monkeypatch):
+    def read_stack(job):
+        return original(job) if is_repaired or job.task() else 1 / 0
+
+    async def handle():
+        await handler.start("thread", handler.consume)
+        assert "could not read (ZeroDivisionError" in await handler.warning_after_100_seconds()
+        is_repaired.append(True)
+        assert not await handler.warning_after_100_seconds()
+
+    original, is_repaired = hangs.JobStack, []
+    monkeypatch.setattr(hangs, "JobStack", read_stack)
+    handler.run(handle)
+
+
+def test_an_error_is_reported_instead_of_the_silence_that_it_may_cause(handler):
+    async def handle():
+        while not handler.tasks:
+            handler.tasks.append(await handler.start("pool", handler.upload))
+        assert "may hang" in await handler.warning_after_100_seconds()
+        ownership_of(handler.shard).set_stall("errors", ERRORS_CAUGHT, "connection refused", now() + 30)
+        assert await handler.warning_after_100_seconds() == "connection refused"
+
+    handler.run(handle)

@@ -34,35 +34,45 @@ class Pool:
 
 @dataclass(eq=False)
 class Job:
+    peers: "OpenJobs"
     parent: "Job | None"
     started_at: float
-    active_at: float
+    active_at: float  # when it has last made progress, or a probe has excused it
     pool: Pool | None = None  # until the job has a thread
     thread: int | None = None
-    task: "Callable[[], asyncio.Task[Any] | None]" = field(default=lambda: None)  # a weak reference
+    future: Callable[[], object] = field(default=lambda: None)  # a weak reference
     progressed_at: float = -math.inf
-    child_active_at: float = -math.inf  # counts only while this job awaits others, since one may be a heartbeat
+    # A probe decides whether these two count as activity.
+    alive_at: float = -math.inf
+    child_progressed_at: float = -math.inf
     probed_at: float = -math.inf
-    # What the latest probe has found.
+    # What the probes have found since the job fell silent.
     hangs_at: str = ""
+    suspected_at: float = -math.inf
     variables: tuple[int, ...] = ()
+    backlog: int | None = None
+
+    def task(self) -> "asyncio.Task[Any] | None":
+        future = self.future()
+        return future if isinstance(future, asyncio.Task) else None
+
+    @property
+    def silent_since(self) -> float:
+        return max(self.active_at, self.peers.last_end)
+
+    def note_activity(self) -> None:
+        self.active_at = now()
+        self.pool = None
+        self.hangs_at = ""
 
 
 current_job: ContextVar[Job | None] = ContextVar("weir_current_job", default=None)
 
 
-def note_activity(job: Job | None = None) -> None:
-    """Applies to the current job by default."""
-    job = job or current_job.get()
-    if not job:
-        return
-    job.active_at = now()
-    job.pool = None
-    job.hangs_at = ""
-    ancestor = job.parent
-    while ancestor:
-        ancestor.child_active_at = job.active_at
-        ancestor = ancestor.parent
+def note_sign_of_life() -> None:
+    """Is weaker than progress, because a loop that retries for ever also tests whether it should stop."""
+    if job := current_job.get():
+        job.alive_at = now()
 
 
 def note_job_progress() -> None:
@@ -70,19 +80,22 @@ def note_job_progress() -> None:
     job = current_job.get()
     if not job:
         return
-    note_activity(job)
-    job.progressed_at = job.active_at
-    parent = job.parent
-    while parent and parent.progressed_at <= job.started_at:
-        parent.active_at = job.active_at
-        job, parent = parent, parent.parent
+    job.note_activity()
+    job.progressed_at = time = job.active_at
+    while (parent := job.parent) and parent.progressed_at <= job.started_at:
+        parent.child_progressed_at = time
+        if job.peers.origin > Origin.SETUP:
+            parent.active_at = time
+        job = parent
 
 
 @contextmanager
 def in_this_thread() -> Iterator[None]:
     """A job keeps its first thread, since any further ones are a library's."""
-    note_activity()
+    note_sign_of_life()
     job = current_job.get()
+    if job and job.pool:
+        job.note_activity()
     if not job or job.thread:
         yield
         return
@@ -96,7 +109,7 @@ def in_this_thread() -> Iterator[None]:
 class OpenJobs:
     """The unfinished jobs of one shard that run the same function. Any thread may use it."""
 
-    def __init__(self, name: str, probe: Callable[[Job, Origin], None]) -> None:
+    def __init__(self, name: str, probe: Callable[[Job], None]) -> None:
         self.name = name
         self.probe = probe  # soon either notes that a job is merely idle, or where it hangs
         self.origin = Origin.SETUP
@@ -105,7 +118,7 @@ class OpenJobs:
         self._jobs: dict[Job, None] = {}
 
     def add(self, pool: Pool | None = None) -> Job:
-        job = Job(current_job.get(), now(), now(), pool)
+        job = Job(self, current_job.get(), now(), now(), pool)
         with self._lock:
             self._jobs[job] = None
         return job
@@ -113,13 +126,12 @@ class OpenJobs:
     def remove(self, job: Job, has_returned: bool) -> None:
         """A job that is cancelled or fails shows nothing about the others."""
         if has_returned:
-            note_activity(job)
             self.origin = max(self.origin, Origin.REPEATED)
             self.last_end = now()
         with self._lock:
             self._jobs.pop(job, None)
         job.parent = None  # or jobs that each start the next would form an endless chain
 
-    def oldest(self) -> list[Job]:
+    def oldest(self, limit: int = MAX_EXAMINED) -> list[Job]:
         with self._lock:
-            return list(islice(self._jobs, MAX_EXAMINED))
+            return list(islice(self._jobs, limit))

@@ -11,7 +11,7 @@ from weir._errors import NoLease, NotOwner, clip
 from weir._keys import Keys, parse_predecessors
 from weir._lease import Period, now
 from weir._open_calls import OpenCalls
-from weir._open_jobs import OpenJobs, note_activity, note_job_progress
+from weir._open_jobs import OpenJobs, note_job_progress, note_sign_of_life
 from weir._permit import Permit
 from weir._stopping import Stopping
 from weir.v1.session_pb2 import Work
@@ -174,9 +174,12 @@ class Ownership:
         return report if report and report.reason != ERRORS_CAUGHT else None
 
     def report(self) -> Stall | None:
-        """Returns what the leader is told: the oldest stall, or else a warning."""
-        shown = [s for s in self._stalls.copy().values() if s.shown_from <= now() < s.shown_until]
-        return min([s for s in shown if s.reason != ERRORS_CAUGHT] or shown, default=None)
+        """Returns what the leader is told: the oldest stall, or else a warning. An error explains a silent job."""
+        shown = [
+            (stall.reason == ERRORS_CAUGHT, isinstance(source, OpenJobs), stall)
+            for source, stall in self._stalls.copy().items() if stall.shown_from <= now() < stall.shown_until
+        ]
+        return min(shown)[-1] if shown else None
 
 
 # The sources of the stalls that any progress ends.
@@ -207,7 +210,7 @@ class Shard(Assignment):
         """
         ownership = self._ownership
         ownership.checks += 1
-        note_activity()
+        note_sign_of_life()
         ownership.check()
         if ownership.permit:
             if not ownership.period.valid(ownership.tenure.max_write + max(margin, 0.0)):

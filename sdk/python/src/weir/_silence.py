@@ -58,11 +58,11 @@ class JobSilence:
         oldest = jobs.oldest()
         if oldest and (pool := oldest[0].pool):
             self.queue_moved_at = max(self.queue_moved_at, pool.last_end)
-        silent = [job for job in oldest if now() - max(job.active_at, jobs.last_end) >= self._limit / 2]
+        silent = [job for job in oldest if now() - job.silent_since >= self._limit / 2]
         for job in silent:
             if not job.pool and now() - job.probed_at >= PROBE_EVERY:
                 job.probed_at = now()
-                jobs.probe(job, jobs.origin)
+                jobs.probe(job)
         stuck = min((job for job in silent if job.pool or job.hangs_at), key=lambda job: job.active_at, default=None)
         if not stuck:
             self._ownership.clear_stall(jobs)
@@ -71,4 +71,4 @@ class JobSilence:
             detail = f"{jobs.name} may hang at {place}; {REMEDY}"
         else:
             detail = f"{jobs.name} wait for a thread; enlarge the pool, or end the jobs that occupy it"
-        self._ownership.set_stall(jobs, ERRORS_CAUGHT, detail, max(stuck.active_at, jobs.last_end), self._limit)
+        self._ownership.set_stall(jobs, ERRORS_CAUGHT, detail, stuck.silent_since, self._limit)

@@ -4,7 +4,7 @@ import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from weir._open_jobs import note_activity
+from weir._open_jobs import note_sign_of_life
 
 
 class Stopping(threading.Event):
@@ -20,18 +20,18 @@ class Stopping(threading.Event):
 
     def is_set(self) -> bool:
         self.reads += 1
-        note_activity()
+        note_sign_of_life()
         return super().is_set()
 
     def wait(self, timeout: float | None = None) -> bool:
         self.reads += 1
-        note_activity()
+        note_sign_of_life()
         self._waits.append(None)
         try:
             return super().wait(timeout)
         finally:
             self._waits.pop()
-            note_activity()
+            note_sign_of_life()
 
     def set(self) -> None:
         super().set()

@@ -1,18 +1,21 @@
-"""Decides whether a silent job hangs, from where it waits and how it was started. A consumer may be idle for hours."""
+"""Examines the silent jobs of a shard, outside the lease's thread."""
 
 import os
-from collections.abc import Hashable
-from concurrent.futures import ThreadPoolExecutor
+import threading
+from collections.abc import Callable, Hashable
 from contextlib import suppress
-from functools import cache
+from functools import cache, partial
+from queue import SimpleQueue
 from weakref import ref
 
-from weir._open_jobs import Job, Origin, note_activity
+from weir._errors import describe
+from weir._open_jobs import Job
 from weir._shard import Shard, ownership_of
 from weir._sql import loops
 from weir._sql.control_flow import STANDARD_LIBRARY
 from weir._sql.job_stack import JobStack
 from weir._sql.paths import Path, current_path
+from weir._sql.silent_job import SilentJob
 
 
 class HangProbe:
@@ -37,52 +40,42 @@ class HangProbe:
         return bool(self._blocks[site])
 
     def follows_poll(self, path: Path) -> bool:
-        return any(loops.follows_poll(path, block) for block in self._blocks.copy().values())
+        return any(not poll.may_await_messages for poll in self._polls_before(path))
 
-    def post(self, job: Job, origin: Origin) -> None:
+    def post(self, job: Job) -> None:
         """A task's stack cannot change while its own event loop reads it.
 
         The lease's thread reads no stack, because releasing a frame can run the application's destructors.
         """
         with suppress(RuntimeError):  # the loop is closed, or the process is exiting
             if task := job.task():
-                task.get_loop().call_soon_threadsafe(self._probe, job, origin)
+                task.get_loop().call_soon_threadsafe(self._probe, job)
             else:
-                _prober(os.getpid()).submit(self._probe, job, origin)
+                _probes(os.getpid()).put(partial(self._probe, job))
 
-    def _probe(self, job: Job, origin: Origin) -> None:
-        stack = JobStack(job)
-        should_end = _should_end(stack, origin)
-        if stack.is_resting or not (should_end or self._is_amid_work(stack, job)):
-            note_activity(job)
+    def _probe(self, job: Job) -> None:
+        """A job that cannot be examined remains a suspect until a later probe succeeds."""
+        if not (ownership := self._ownership()):
             return
-        if stack.awaits_other_job:
-            job.active_at = max(job.active_at, job.child_active_at)
-            if not should_end and (ownership := self._ownership()):  # as when a poller awaits a queue's consumers
-                job.active_at = max(job.active_at, ownership.progressed_at or 0)
-        job.hangs_at = stack.place
+        try:
+            stack = JobStack(job)
+            polls = [poll for path in stack.block_paths for poll in self._polls_before(path)]
+            SilentJob(job, stack, polls).judge(ownership.open_jobs.copy().values())
+        except Exception as error:
+            job.hangs_at = f"a place that Weir could not read ({describe(error)})"
 
-    def _is_amid_work(self, stack: JobStack, job: Job) -> bool:
-        """A busy consumer is found at the same call each time, but with another item."""
-        variables = stack.variables_where(loops.handles_item)
-        previous = job.variables if job.hangs_at else variables
-        job.variables = variables
-        if variables:
-            return variables == previous
-        return not stack.is_deliberate and not stack.awaits_next_item and any(map(self.follows_poll, stack.all_calls))
-
-
-def _should_end(stack: JobStack, origin: Origin) -> bool:
-    """A loop with an exit may retry one row, or read until a connection closes.
-
-    A thread that is started repeatedly is taken for the former. Nothing can cancel it, so it should not block for long.
-    """
-    if origin == Origin.SETUP or any(map(loops.is_in_endless_loop, stack.path)):
-        return False
-    return origin == Origin.ROWS or not stack.is_task or not any(map(loops.is_in_while_loop, stack.path))
+    def _polls_before(self, path: Path) -> list[loops.Poll]:
+        return [poll for block in self._blocks.copy().values() if (poll := loops.poll_before(path, block))]
 
 
 @cache
-def _prober(pid: int) -> ThreadPoolExecutor:
-    """A forked child lacks the thread of its parent's."""
-    return ThreadPoolExecutor(1, "weir hang probe")
+def _probes(pid: int) -> SimpleQueue[Callable[[], None]]:
+    """A forked child lacks the thread of its parent's. An executor would stop once the main thread has returned."""
+    probes: SimpleQueue[Callable[[], None]] = SimpleQueue()
+
+    def run() -> None:
+        while True:
+            probes.get()()
+
+    threading.Thread(target=run, name="weir hang probe", daemon=True).start()
+    return probes

@@ -8,21 +8,26 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from types import FrameType
+from typing import Any
 
 from weir._calls import awaiting_frames
 from weir._open_jobs import Job
 from weir._sql import loops
+from weir._sql.control_flow import STANDARD_LIBRARY
 from weir._sql.paths import Point, own_packages, point_of
-from weir._sql.sites import code_of, describe_site, is_plumbing, module_of, outward
+from weir._sql.sites import code_of, describe_site, is_plumbing, is_poll, module_of, outward
 from weir._stopping import Stopping
 
 # Python 3.10 sets a suspended coroutine back by one instruction, in order to repeat that.
 _REWOUND = 2 if sys.version_info < (3, 11) else 0
-# These either wait for work, or have a timeout.
-_DELIBERATE_WAITS = set(map(code_of, (
-    asyncio.wait_for, asyncio.Event.wait, asyncio.Queue.get, asyncio.Condition.wait, asyncio.Condition.wait_for,
-    threading.Event.wait, queue.Queue.get, threading.Condition.wait, threading.Condition.wait_for,
+_EVENT_WAITS = set(map(code_of, (
+    asyncio.Event.wait, asyncio.Condition.wait, asyncio.Condition.wait_for,
+    threading.Event.wait, threading.Condition.wait, threading.Condition.wait_for,
 )))
+_QUEUE_READS = set(map(code_of, (asyncio.Queue.get, queue.Queue.get)))
+_QUEUE_WRITES = set(map(code_of, (asyncio.Queue.put, asyncio.Queue.join, queue.Queue.put, queue.Queue.join)))
+# These either wait for work, or have a timeout.
+_DELIBERATE_WAITS = {code_of(asyncio.wait_for), *_EVENT_WAITS, *_QUEUE_READS}
 _SYNCHRONIZATION = ("threading", "queue", "concurrent.futures.", "asyncio.queues", "asyncio.locks", "asyncio.task")
 _TO_THREAD = code_of(asyncio.to_thread)
 _collector_lock = threading.Lock()
@@ -46,15 +51,40 @@ class JobStack:
         self._callee = self._callees[0].f_code if self._callees else None
         self.is_task = task is not None and depth <= len(in_task)
         self.path = tuple(self._own.values())
-        # These include the calls of libraries, and begin in the task or in the thread, as the path of a block does.
-        self.all_calls = [
+        # These include the calls of the libraries that the application has called, such as a decorator that retries.
+        self.calls = tuple(point for point in points.values() if point.function.package != STANDARD_LIBRARY)
+        # These begin in the task or in the thread, as the path of a block does.
+        self.block_paths = [
             tuple(points[frame] for frame in frames[start:depth] if frame in points) for start in {0, len(in_task)}
         ]
 
     @property
     def is_deliberate(self) -> bool:
         reads_queue = not self._callee and self._is_at(loops.reads_queue)  # `SimpleQueue.get` has no frame
-        return self._is_asleep or reads_queue or self._callee in _DELIBERATE_WAITS
+        return self.is_paused or reads_queue or self._callee in _DELIBERATE_WAITS
+
+    @property
+    def is_paused(self) -> bool:
+        return self._is_asleep or self._callee is Stopping.wait.__code__
+
+    @property
+    def awaits_queue_item(self) -> bool:
+        """The line that reads an item may also pass it on."""
+        names = [frame.f_code.co_name for frame in self._callees]
+        may_read = not names or "get" in names or self.awaits_other_job
+        return self._callee in _QUEUE_READS or (may_read and self._is_at(loops.reads_queue))
+
+    @property
+    def awaits_event_for_ever(self) -> bool:
+        return self._callee in _EVENT_WAITS and _locals_of(self._callees[0]).get("timeout") is None
+
+    @property
+    def is_endless(self) -> bool:
+        return any(map(loops.is_in_endless_loop, self.path))
+
+    @property
+    def is_in_poll(self) -> bool:
+        return any(map(is_poll, self._offsets))
 
     @property
     def is_resting(self) -> bool:
@@ -78,14 +108,25 @@ class JobStack:
         return is_task_group or modules[0].startswith(_SYNCHRONIZATION) or "concurrent.futures._base" in modules
 
     @property
+    def backlog(self) -> int | None:
+        """Counts the unfinished items of the queue whose consumers the job waits for."""
+        if self._callee not in _QUEUE_WRITES:
+            return None
+        items = _locals_of(self._callees[0]).get("self")
+        return getattr(items, "unfinished_tasks", getattr(items, "_unfinished_tasks", None))
+
+    def variables_of_wait(self) -> list[object]:
+        """Among these are the threads, futures or task group that the job waits for."""
+        frames = (frame for frame in self._callees if module_of(frame).startswith((*_SYNCHRONIZATION, "anyio.")))
+        return [value for frame in frames for value in _locals_of(frame).values()]
+
+    @property
     def place(self) -> str:
         return describe_site(tuple((function.code.co_filename, position[0]) for function, position in self.path[-1:]))
 
-    def variables_where(self, condition: Callable[[Point], bool]) -> tuple[int, ...]:
-        """Identifies the values of the local variables in some of the calls."""
-        frames = [frame for frame, point in self._own.items() if condition(point)]
-        with _without_collection():
-            return tuple(hash(tuple(map(id, frame.f_locals.values()))) for frame in frames)
+    def variables_at(self, point: Point) -> dict[str, Any]:
+        """Is empty for the call of a library."""
+        return next((_locals_of(frame) for frame, own in self._own.items() if own == point), {})
 
     @property
     def _is_asleep(self) -> bool:
@@ -94,6 +135,11 @@ class JobStack:
 
     def _is_at(self, condition: Callable[[Point], bool]) -> bool:
         return bool(self.path) and condition(self.path[-1])
+
+
+def _locals_of(frame: FrameType) -> dict[str, Any]:
+    with _without_collection():
+        return dict(frame.f_locals)
 
 
 def _frames_of(thread: int | None) -> dict[FrameType, int]:

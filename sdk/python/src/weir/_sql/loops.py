@@ -1,27 +1,64 @@
-"""Recognizes in bytecode the loops that poll, read a queue, or run until the shard stops."""
+"""Recognizes the loops around a call that poll, read a queue, retry, or run until the shard stops."""
 
-import dis
-import inspect
-from collections.abc import Iterable, Iterator
-from functools import cached_property, lru_cache
+from functools import lru_cache
+from typing import NamedTuple
 
-from weir._sql.control_flow import RETURNS, Function, reachable
+from weir._sql.control_flow import RETURNS, reachable
+from weir._sql.loop_code import cycle_through, loop_code_of
 from weir._sql.paths import Path, Point, after_common_calls, order
 
 
-@lru_cache(maxsize=256)
-def follows_poll(path: Path, block: Path) -> bool:
-    """Reports whether a path follows a block in a loop that sleeps, and is in no inner loop that may wait for work.
+class InnerLoop(NamedTuple):
+    """A loop that repeats without taking other work, until it has a result."""
 
-    Such a loop gets its work from that block, and is idle only while it sleeps.
-    """
+    is_retry: bool  # it sleeps, or only an exception repeats it
+    ends_by_event: bool  # as a heartbeat does
+    variables: set[str]
+
+
+class Poll(NamedTuple):
+    """A block in a loop that sleeps. Such a loop gets its work from that block, and is idle only while it sleeps."""
+
+    block: Point
+    rest: Path  # the calls that follow the block, beginning in the same function
+    pauses_elsewhere: bool  # than in an inner loop around those calls
+
+    @property
+    def may_await_messages(self) -> bool:
+        inner_loops = _while_loops_at(self.rest[0]) - _while_loops_at(self.block)
+        return bool(inner_loops) or any(map(is_in_while_loop, self.rest[1:]))
+
+    @property
+    def is_at_row(self) -> bool:
+        return _is_in_for_body(self.rest[0], self.block.position[0]) or any(map(_is_in_for_body, self.rest[1:]))
+
+
+@lru_cache(maxsize=256)
+def poll_before(path: Path, block: Path) -> Poll | None:
     if order(block, path) >= 0:
-        return False
+        return None
     theirs, ours = after_common_calls(block, path)
-    if _while_loops_at(ours[0]) - _while_loops_at(theirs[0]) or any(map(is_in_while_loop, ours[1:])):
-        return False
     callers = path[:len(path) - len(ours)]
-    return any(map(_is_in_sleeping_loop, callers)) or all(map(_is_in_sleeping_loop, (theirs[0], ours[0])))
+    shares_sleeping_loop = _sleeps_around(theirs[0]) & _loop_with_errors_at(ours[0])
+    if not shares_sleeping_loop and not any(map(_sleeps_around, callers)):
+        return None
+    if is_in_loop(theirs[0]):
+        pauses = shares_sleeping_loop - _loop_after(ours[0], theirs[0].position[0])
+    else:
+        pauses = _sleeps_around(next(filter(is_in_loop, reversed(callers))))
+    return Poll(theirs[0], ours, bool(pauses))
+
+
+@lru_cache(maxsize=1024)
+def inner_loop_at(point: Point, after_line: int) -> InnerLoop | None:
+    code = loop_code_of(point.function)
+    loop = _loop_after(point, after_line)
+    ends = point.function.offsets_of(RETURNS) | _loop_with_errors_at(point)
+    if not _after_exits(point, loop, code.stop_tests) & ends:
+        return None
+    is_retry = bool(loop & code.sleeps) or not code.repeats_without_error(loop)
+    ends_by_event = not _after_exits(point, loop, set(code.event_tests)) & ends
+    return InnerLoop(is_retry, ends_by_event, code.names_assigned_in(loop))
 
 
 def is_in_loop(point: Point) -> bool:
@@ -35,124 +72,87 @@ def is_in_while_loop(point: Point) -> bool:
 
 def is_in_endless_loop(point: Point) -> bool:
     """Reports whether only an exception or a stop ends the loop."""
-    code = _code_of(point.function)
     loop = _loop_at(point)
-    exits = (target for offset in loop - code.stop_tests for target in code.graph[offset])
-    return bool(loop) and not reachable(code.graph, exits, loop) & point.function.offsets_of(RETURNS)
+    following = _after_exits(point, loop, loop_code_of(point.function).stop_tests)
+    return bool(loop) and not following & point.function.offsets_of(RETURNS)
 
 
-def handles_item(point: Point) -> bool:
-    """Reports whether a call follows a read of a queue in the same loop."""
-    reads = _code_of(point.function).queue_reads & _loop_at(point)
-    return any(line < point.position[0] for line in _lines(point.function, reads))
+def queue_read_before(point: Point) -> int:
+    """Returns the last line up to a call that reads a queue, if the loop around the call reads one, or else 0."""
+    code = loop_code_of(point.function)
+    lines = code.lines_of(code.queue_reads) if code.queue_reads & _loop_with_errors_at(point) else ()
+    return max((line for line in lines if line <= point.position[0]), default=0)
+
+
+def can_repeat_without_item(point: Point) -> bool:
+    code = loop_code_of(point.function)
+    avoided = code.queue_reads | code.loops_over_rows
+    return bool(cycle_through(code.graph, point.function.offsets_at(point.position), avoided))
+
+
+def shared_variables(point: Point) -> set[str]:
+    """Returns the variables of closures that the loop around a call does not assign. Other jobs may change them."""
+    code = point.function.code
+    assigned = loop_code_of(point.function).names_assigned_in(_loop_with_errors_at(point))
+    return {*code.co_freevars, *code.co_cellvars} - assigned
 
 
 def reads_queue(point: Point) -> bool:
-    return point.position[0] in _lines(point.function, _code_of(point.function).queue_reads)
+    code = loop_code_of(point.function)
+    return point.position[0] in code.lines_of(code.queue_reads)
 
 
 def sleeps(point: Point) -> bool:
-    return point.position[0] in _lines(point.function, _code_of(point.function).sleeps)
+    code = loop_code_of(point.function)
+    return point.position[0] in code.lines_of(code.sleeps)
 
 
 def is_iterating(point: Point, offset: int) -> bool:
     return offset in point.function.offsets_of(("FOR_ITER",))
 
 
-def _is_in_sleeping_loop(point: Point) -> bool:
-    return bool(_loop_at(point) & _code_of(point.function).sleeps)
+def _sleeps_around(point: Point) -> set[int]:
+    return _loop_at(point) & loop_code_of(point.function).sleeps
 
 
-def _lines(function: Function, offsets: Iterable[int]) -> set[int]:
-    return {function.position_of(offset)[0] for offset in offsets}
+def _after_exits(point: Point, loop: set[int], ignored_tests: set[int]) -> set[int]:
+    """An exit from an `except` clause does not count, because it is no success."""
+    graph = loop_code_of(point.function).graph
+    tests = (loop & reachable(graph, [0], set())) - ignored_tests
+    return reachable(graph, (target for offset in tests for target in graph[offset]), loop)
+
+
+@lru_cache(maxsize=1024)
+def _is_in_for_body(point: Point, after_line: int = 0) -> bool:
+    """Only the body returns to the head of the loop without the instruction that creates the iterator."""
+    code = loop_code_of(point.function)
+    offsets = point.function.offsets_at(point.position)
+    heads = (head for head in code.loops_over_rows if after_line <= code.lines[head] < point.position[0])
+    return any(head in cycle_through(code.graph_with_errors, offsets, code.entry_of(head)) for head in heads)
+
+
+def _loop_after(point: Point, line: int) -> set[int]:
+    """Returns the loop around a call that begins after a line, and neither takes nor awaits the next row or item."""
+    code = loop_code_of(point.function)
+    avoided = {offset for offset in code.graph if 0 < code.lines[offset] <= line}
+    avoided |= code.loops_over_rows | code.queue_reads | code.uses_of("empty")
+    same_line = [offset for offset in code.graph if code.lines[offset] == point.position[0]]  # see _while_loops_at
+    return cycle_through(code.graph_with_errors, same_line, avoided)
 
 
 @lru_cache(maxsize=1024)
 def _while_loops_at(point: Point) -> set[range]:
     """Goes by the line, because the compiler puts a copy of the condition before the loop."""
     offsets = {offset for offset in point.function.graph if point.function.position_of(offset)[0] == point.position[0]}
-    return {loop for loop in _code_of(point.function).while_loops if not offsets.isdisjoint(loop)}
+    return {loop for loop in loop_code_of(point.function).while_loops if not offsets.isdisjoint(loop)}
 
 
 @lru_cache(maxsize=1024)
 def _loop_at(point: Point) -> set[int]:
-    """Returns the instructions of the outermost loop around a call."""
-    code = _code_of(point.function)
-    cycles = (
-        reachable(code.graph, code.graph[offset], set()) & reachable(code.predecessors, [offset], set())
-        for offset in point.function.offsets_at(point.position)
-    )
-    return next(filter(None, cycles), set())
+    return cycle_through(loop_code_of(point.function).graph, point.function.offsets_at(point.position), set())
 
 
-class _Code:
-    """The instructions of a function that matter for its loops, by their offsets."""
-
-    def __init__(self, function: Function) -> None:
-        self._function = function
-        self.graph = {offset: list(targets) for offset, targets in function.graph.items()}
-        for offset in function.offsets_of(("GET_ANEXT",)):
-            self.graph[offset].append(self._end_of_async_for(offset))
-        self.predecessors: dict[int, list[int]] = {}
-        for offset, targets in self.graph.items():
-            for target in targets:
-                self.predecessors.setdefault(target, []).append(offset)
-
-    @cached_property
-    def while_loops(self) -> list[range]:
-        """A long `for` loop begins with a prefix to its FOR_ITER."""
-        graph = self._function.graph
-        for_loops = self._function.offsets_of(("FOR_ITER",))
-        for_loops |= {offset - 2 for offset in for_loops} & self._function.offsets_of(("EXTENDED_ARG",))
-        jumps = ((offset, target) for offset in reachable(graph, [0], set()) for target in graph.get(offset, ()))
-        return [range(target, offset + 1) for offset, target in jumps if target <= offset and target not in for_loops]
-
-    @cached_property
-    def sleeps(self) -> set[int]:
-        waits = {rest[0].offset for receiver, rest in self._uses("wait") if _is_stop_event(receiver)}
-        return waits | {rest[0].offset for _, rest in self._uses("sleep")}
-
-    @cached_property
-    def stop_tests(self) -> set[int]:
-        tests: set[int] = set()
-        for receiver, rest in self._uses("is_set", "wait"):
-            if _is_stop_event(receiver):
-                tests.update([step.offset for step in rest if len(self.graph[step.offset]) > 1][:1])
-        return tests
-
-    @cached_property
-    def queue_reads(self) -> set[int]:
-        """A dictionary's `get` has a key, and Django's follows `objects` or another call."""
-        is_async = self._function.code.co_flags & inspect.CO_COROUTINE
-        return {
-            rest[0].offset for receiver, rest in self._uses("get")
-            if receiver.opname.startswith("LOAD_") and receiver.argval != "objects" and self._has_no_key(rest[1:3])
-            and (not is_async or any(step.opname == "GET_AWAITABLE" for step in rest))
-        }
-
-    def _has_no_key(self, arguments: list[dis.Instruction]) -> bool:
-        constants = [self._function.code.co_consts[step.arg or 0] for step in arguments if step.opcode in dis.hasconst]
-        return ("timeout",) in constants or any("CALL" in step.opname and not step.arg for step in arguments[:1])
-
-    def _uses(self, *names: str) -> Iterator[tuple[dis.Instruction, list[dis.Instruction]]]:
-        """Yields the instruction before each use of a name, and those from there to the end of its line."""
-        steps = [step for step in self._function.instructions if step.opname != "EXTENDED_ARG"]
-        lines = [self._function.position_of(step.offset)[0] for step in steps]
-        for start, step in enumerate(steps):
-            if step.opcode in dis.hasname and step.argval in names:
-                end = next((i for i in range(start, len(steps)) if lines[i] != lines[start]), len(steps))
-                yield steps[start - 1], steps[start:end]
-
-    def _end_of_async_for(self, offset: int) -> int:
-        """An exception leads there. Python 3.10 names its handler in the instruction before."""
-        entries = getattr(dis.Bytecode(self._function.code), "exception_entries", ())
-        handlers = [entry.target for entry in entries if entry.start <= offset < entry.end]
-        handlers += [step.argval for step in self._function.instructions if step.offset == offset - 2]
-        return int(handlers[0])
-
-
-def _is_stop_event(load: dis.Instruction) -> bool:
-    return "stop" in load.argrepr.lower()
-
-
-_code_of = lru_cache(maxsize=1024)(_Code)
+@lru_cache(maxsize=1024)
+def _loop_with_errors_at(point: Point) -> set[int]:
+    graph = loop_code_of(point.function).graph_with_errors
+    return cycle_through(graph, point.function.offsets_at(point.position), set())

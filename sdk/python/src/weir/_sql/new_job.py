@@ -44,8 +44,7 @@ class NewJob:
             self.end(has_returned=False)
 
     def end_with(self, future: Any) -> None:
-        if isinstance(future, asyncio.Task):
-            self._job.task = ref(future)
+        self._job.future = ref(future)
         future.add_done_callback(self._on_done)
 
     def end(self, has_returned: bool) -> None:
@@ -78,7 +77,7 @@ def follow_caller(shard: Shard) -> None:
     current_job.set(job)
     caller = current_task_or_thread()
     if isinstance(caller, asyncio.Task):
-        job.task = ref(caller)
+        job.future = ref(caller)
         caller.add_done_callback(lambda _: jobs.remove(job, has_returned=False))
     else:
         job.thread = caller.ident

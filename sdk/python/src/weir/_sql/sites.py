@@ -63,8 +63,11 @@ def in_view() -> bool:
 
 
 def in_poll() -> bool:
-    polls = (frame for frame in _frames() if frame.f_code.co_name in ("poll", "consume"))
-    return any(module_of(frame).startswith("weir.") for frame in polls)
+    return any(map(is_poll, _frames()))
+
+
+def is_poll(frame: FrameType) -> bool:
+    return frame.f_code.co_name in ("poll", "consume") and module_of(frame).startswith("weir.")
 
 
 def is_application(frame: FrameType) -> bool:
