@@ -1,42 +1,11 @@
 import contextlib
-import socket
-import threading
-import time
 
 import pytest
+from link import Link
 
 from weir import _api, _session
 from weir._api import Servers
 from weir.testing import Cluster, _dev_server, eventually
-
-
-class Link:
-    """A TCP proxy to a server, which can hold back all data, or delay the beginning of each connection."""
-
-    def __init__(self, server):
-        self.open = threading.Event()
-        self.open.set()
-        self.delay = 0.0
-        self.connections = 0
-        self.listener = socket.create_server(("127.0.0.1", 0))
-        self.address = f"127.0.0.1:{self.listener.getsockname()[1]}"
-        threading.Thread(target=self._accept, args=(server,), daemon=True).start()
-
-    def _accept(self, server):
-        with contextlib.suppress(OSError):
-            while True:
-                near, _ = self.listener.accept()
-                self.connections += 1
-                far = socket.create_connection(server.rsplit(":", 1))
-                for ends in (near, far), (far, near):
-                    threading.Thread(target=self._copy, args=ends, daemon=True).start()
-
-    def _copy(self, source, target):
-        time.sleep(self.delay)
-        with contextlib.suppress(OSError), source:
-            while (data := source.recv(65536)) and self.open.wait():
-                target.sendall(data)
-            target.shutdown(socket.SHUT_RDWR)
 
 
 @pytest.fixture

@@ -7,9 +7,11 @@ import socket
 import types
 from collections import Counter
 from contextlib import asynccontextmanager, suppress
+from urllib.parse import urlsplit
 
 import pytest
 import sqlalchemy.orm
+from link import Link
 from sql_fixtures import async_engine_for, connect_async, engine_for
 from sqlalchemy.ext.asyncio import AsyncSession
 
@@ -440,3 +442,29 @@ async def test_local_state_that_outlives_a_commit_fails_the_block(store, kind, s
                     await execute(session, each)
                     await session.commit()
     assert store.values() == []
+
+
+@every_kind
+@in_loop
+async def test_one_connection_that_does_not_respond_replaces_the_idle_ones(store, kind):
+    async def pause(_):
+        await asyncio.sleep(0.1)
+
+    url = urlsplit(store.address)
+    server = f"{url.hostname}:{url.port}"
+    link, shard = Link(server), store.shard(1)
+    async with database(kind, store.address.replace(server, link.address), size=2) as db:
+        await db.run(shard, pause)
+        await asyncio.gather(db.run(shard, pause), db.run(shard, pause))
+        link.dropped = link.connections
+        assert link.dropped == 2
+        call = asyncio.create_task(db.run(shard, writer(store, 0)))
+        await asyncio.sleep(0.2)
+        if "asyncpg" in kind:  # psycopg can hold the interpreter's lock while it cancels, which would block the proxy
+            call.cancel()
+        shard.stopping.set()
+        ownership_of(shard).calls.wind_down(0)
+        await asyncio.gather(call, return_exceptions=True)
+        await asyncio.wait_for(db.run(store.shard(2), writer(store, 1)), 10)
+    link.listener.close()
+    assert store.values() == [1]

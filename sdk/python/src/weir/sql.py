@@ -91,7 +91,7 @@ class Database(Fence[Any]):
                 self._waits.close(connection)
             else:
                 idle.append(connection)
-            if loan.broken and not cancelled:
+            if loan.was_interrupted or (loan.broken and not cancelled):
                 self.close()  # after a failover the others are broken too, and each would cost a retry and its pause
 
     def _open(self) -> Any:

@@ -106,6 +106,8 @@ class Database(Fence[Connection]):
                 raise error.orig from None
             raise
         finally:
+            if loan.was_interrupted:
+                _expire_connections(self._engine.pool)
             # The outcome is settled, and SQLAlchemy discards a connection that has failed.
             with suppress(Exception), connection:
                 if loan.broken:
@@ -119,6 +121,12 @@ def _capacity(pool: Any) -> float:
     if isinstance(pool, QueuePool) and pool.size() > 0 and pool._max_overflow >= 0:
         return int(pool.size() + pool._max_overflow)
     return math.inf
+
+
+def _expire_connections(pool: Any) -> None:
+    """Each is replaced at its next checkout, as after a disconnect. `dispose` would forget those that are in use."""
+    with suppress(AttributeError):
+        pool._invalidate(None)
 
 
 def _may_block(engine: Engine) -> bool:

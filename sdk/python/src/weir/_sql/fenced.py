@@ -58,12 +58,19 @@ class Loan(Generic[H]):
     enter: Callable[[Block], AbstractContextManager[H]]
     shared: bool = False  # see Guard
     broken: bool = False
+    was_interrupted: bool = False  # so the network may have dropped the pool's other connections too
 
     def descriptor(self) -> int | None:
         return guard_for(self.connection, self.shared).descriptor(self.connection)
 
     def interrupter(self) -> Callable[[], None]:
-        return interrupter(self.descriptor)
+        shut_down = interrupter(self.descriptor)
+
+        def interrupt() -> None:
+            self.was_interrupted = True
+            shut_down()
+
+        return interrupt
 
 
 @dataclass
