@@ -142,7 +142,7 @@ HEALTHY = {
     "delay": "await sleep(3600)",
     "own job with progress": "await result(start(convert))",
     "own job with a delay": "await result(start(delay))",
-    "semaphore of own job": "start(convert); await slots.acquire()",
+    "semaphore of own job": "start(convert); shard.progress(); await slots.acquire()",
     "slow consumer": "await output.put('slow'); await output.join()",
     "wait with progress": """
         while not await refuse():
@@ -163,6 +163,8 @@ HEALTHY = {
         for part in parts:
             await sleep(0.001)
     """,
+    "thread: join": "thread = threading.Thread(target=delay); thread.start(); thread.join()",
+    "task: gather of a delay": "await asyncio.gather(delay())",
     "task: timeout": "await asyncio.wait_for(request(), 3600)",
     "task: group with a delay": """
         async with asyncio.TaskGroup() as group:
@@ -218,6 +220,10 @@ STUCK_PROGRAMS = {
     "item that is passed to a library": """
         while not shard.stopping.is_set():
             await items.get() and await request()
+    """,
+    "task: request together with a keepalive": """
+        while row := await items.get():
+            await asyncio.wait([start(request), start(keep_alive)])
     """,
     "task: poller beside a busy consumer": """
         await output.put("slow")
@@ -323,6 +329,16 @@ HEALTHY_PROGRAMS = {
         while (row := await items.get()) and not await short_request():
             await short_request() or (lambda: row)
     """,
+    "task: watcher that was awaited during a slow item": """
+        async def watch():
+            await event.wait()
+        async def pass_40_seconds():
+            while clock.skipped < 40:
+                await short_request()
+        watcher = start(watch)
+        while row := await items.get():
+            await asyncio.wait([watcher, start(pass_40_seconds)], return_when=asyncio.FIRST_COMPLETED)
+    """,
     "task: ticker": """
         while True:
             try:
@@ -427,8 +443,8 @@ def warnings_of(handler, kind, source, step, is_inline=True):
 
     async def handle():
         names = task_tools(handler) if kind == "task" else thread_tools(handler)
-        names.update(asyncio=asyncio, itertools=itertools, retry=LIBRARY["retry"])
-        names.update(shard=handler.shard, fetch=fetch, parts=list(range(5000)), __name__="application")
+        names.update(asyncio=asyncio, itertools=itertools, threading=threading, retry=LIBRARY["retry"])
+        names.update(shard=handler.shard, clock=handler, fetch=fetch, parts=list(range(5000)), __name__="application")
         exec(compile(text, "application.py", "exec"), names)
         names["items"].put_nowait("row")
         names["start"](names["main"])
@@ -443,12 +459,13 @@ def warnings_of(handler, kind, source, step, is_inline=True):
 
 
 def is_reported(warnings):
-    return all("may hang at application.py:" in warning for warning in warnings[-4:])
+    return all(re.search("(may hang|semaphore or lock) at application.py:", warning) for warning in warnings[-4:])
 
 
 def cases(steps):
     supported = [name for name in steps if hasattr(asyncio, "TaskGroup") or "group" not in name]
-    return [("task", name) for name in supported] + [("thread", name) for name in steps if "task:" not in name]
+    pairs = itertools.product(("task", "thread"), supported)
+    return [(kind, name) for kind, name in pairs if ":" not in name or name.startswith(kind)]
 
 
 @pytest.mark.parametrize("source, is_inline", PLACES)

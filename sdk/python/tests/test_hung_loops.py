@@ -226,3 +226,35 @@ def test_other_methods_named_get_do_not_read_a_queue(handler):
 
     Setting.objects = Setting()
     assert not handler.run(handle)
+
+
+@pytest.mark.parametrize("store", ["psycopg"], indirect=True)
+def test_the_empty_polls_of_a_supervised_task_do_not_excuse_its_supervisor(handler, store):
+    async def find_nothing(_):
+        return 0
+
+    async def poll():
+        await db.poll(handler.shard, find_nothing, interval=0.001)
+
+    async def supervise():
+        while True:
+            handler.tasks.append(asyncio.create_task(poll()))
+            async with db.transaction(handler.shard):
+                pass
+            await asyncio.Semaphore(0).acquire()
+            await asyncio.sleep(1)
+
+    async def handle():
+        handler.tasks.append(asyncio.create_task(supervise()))
+        while ownership_of(handler.shard).commits < 10:
+            await asyncio.sleep(0.01)
+        await handler.warning_after_100_seconds()
+        for task in handler.tasks:
+            task.cancel()
+        await asyncio.wait(handler.tasks)
+        await db.close()
+        return ownership_of(handler.shard).report().detail  # until now, an open call seemed slow on the fake clock
+
+    db = weir.sql.AsyncDatabase(lambda: connect_async("asyncpg", store.address))
+    handler.shard = store.shard(1)
+    assert "jobs of supervise cannot get the semaphore" in handler.run(handle)

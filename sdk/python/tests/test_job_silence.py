@@ -264,3 +264,36 @@ def test_an_error_is_reported_instead_of_the_silence_that_it_may_cause(handler):
         assert await handler.warning_after_100_seconds() == "connection refused"
 
     handler.run(handle)
+
+
+@pytest.mark.parametrize("kind", [asyncio, threading])
+@pytest.mark.parametrize("is_moving", [True, False])
+def test_a_wait_for_a_semaphore_is_named_and_extends_the_deadline_while_it_moves(handler, kind, is_moving):
+    async def send():
+        async with slots:
+            await request()
+
+    def upload():
+        handler.started.release()
+        with slots:
+            handler.request()
+
+    async def handle():
+        if kind is asyncio:
+            other_shard = asyncio.create_task(slots.acquire())
+        else:
+            other_shard = asyncio.create_task(asyncio.to_thread(slots.acquire))
+            await asyncio.to_thread(eventually, lambda: slots._cond._waiters)
+        while not handler.tasks:
+            job = asyncio.create_task(send()) if kind is asyncio else await handler.start("thread", upload)
+            handler.tasks.append(job)
+        await handler.warning_after_100_seconds()
+        if is_moving:
+            slots.release()
+            await other_shard
+        return await handler.warning_after_100_seconds()
+
+    slots = kind.Semaphore(0)
+    handler.release = lambda: [slots.release() for _ in range(2)]
+    assert "cannot get the semaphore or lock at test_job_silence.py:" in handler.run(handle)
+    assert (handler.silence.queue_moved_at > 0) == is_moving

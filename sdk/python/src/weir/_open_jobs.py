@@ -51,10 +51,18 @@ class Job:
     suspected_at: float = -math.inf
     variables: tuple[int, ...] = ()
     backlog: int | None = None
+    waiters_ahead: int | None = None  # at a semaphore or a lock
+    advanced_at: float = -math.inf
+    awaited_by: "Job | None" = None  # a job that holds work
 
     def task(self) -> "asyncio.Task[Any] | None":
         future = self.future()
         return future if isinstance(future, asyncio.Task) else None
+
+    @property
+    def origin(self) -> Origin:
+        """A job is no idle consumer while the work of another depends on it."""
+        return Origin.ROWS if self.awaited_by and self.awaited_by.hangs_at else self.peers.origin
 
     @property
     def silent_since(self) -> float:
@@ -114,6 +122,7 @@ class OpenJobs:
         self.probe = probe  # soon either notes that a job is merely idle, or where it hangs
         self.origin = Origin.SETUP
         self.last_end = -math.inf
+        self.returns = 0
         self._lock = threading.Lock()
         self._jobs: dict[Job, None] = {}
 
@@ -130,6 +139,8 @@ class OpenJobs:
             self.last_end = now()
         with self._lock:
             self._jobs.pop(job, None)
+            self.returns += has_returned
+        job.hangs_at = ""
         job.parent = None  # or jobs that each start the next would form an endless chain
 
     def oldest(self, limit: int = MAX_EXAMINED) -> list[Job]:

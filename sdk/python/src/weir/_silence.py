@@ -13,7 +13,10 @@ from weir._shard import ERRORS_CAUGHT, Shard, ownership_of
 MAX_SILENCE = 60.0
 REVIEW_JOBS_EVERY = 0.5
 PROBE_EVERY = 5.0
-REMEDY = "give its calls a timeout, call shard.progress() during long work, or set a longer progress_deadline"
+REMEDY = (
+    "give its calls a timeout and its retries a limit, call shard.progress() during long work, "
+    "or set a longer progress_deadline"
+)
 
 
 class ThreadSilence:
@@ -45,7 +48,7 @@ class JobSilence:
         self._ownership = ownership_of(shard)
         self._limit = max(MAX_SILENCE, config.stop_grace, config.progress_deadline or 0)
         self._reviewed_at = -math.inf
-        # A shard that waits its turn in a busy pool is not stuck. A restart would only send it to the end of the queue.
+        # A shard that waits its turn at a busy pool or semaphore is not stuck. A restart would only cost it its place.
         self.queue_moved_at = -math.inf
 
     def review(self) -> None:
@@ -60,6 +63,7 @@ class JobSilence:
             self.queue_moved_at = max(self.queue_moved_at, pool.last_end)
         silent = [job for job in oldest if now() - job.silent_since >= self._limit / 2]
         for job in silent:
+            self.queue_moved_at = max(self.queue_moved_at, job.advanced_at)
             if not job.pool and now() - job.probed_at >= PROBE_EVERY:
                 job.probed_at = now()
                 jobs.probe(job)
@@ -67,7 +71,10 @@ class JobSilence:
         if not stuck:
             self._ownership.clear_stall(jobs)
             return
-        if place := stuck.hangs_at:
+        place = stuck.hangs_at
+        if place and stuck.waiters_ahead is not None:
+            detail = f"{jobs.name} cannot get the semaphore or lock at {place}; raise its limit, or find what holds it"
+        elif place:
             detail = f"{jobs.name} may hang at {place}; {REMEDY}"
         else:
             detail = f"{jobs.name} wait for a thread; enlarge the pool, or end the jobs that occupy it"

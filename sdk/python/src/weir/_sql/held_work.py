@@ -53,11 +53,15 @@ class HeldWork:
 
     def identify(self) -> tuple[int, ...]:
         """A busy job is found at the same call each time, but with other variables. A count of attempts is left out."""
-        identities: list[int] = []
-        for point in self._calls:
-            ignored = loops.shared_variables(point)
-            if self._loop and point == self._calls[-1]:
-                ignored |= self._loop.variables
-            variables = self._stack.variables_at(point)
-            identities += (id(variables[name]) for name in sorted(variables.keys() - ignored))
-        return tuple(identities)
+        return tuple(identity for point in self._calls for identity in self._identities_at(point))
+
+    def identify_item(self) -> tuple[int, ...]:
+        """Stays the same while the job goes through the steps of one item."""
+        return self._identities_at(self._holder)
+
+    def _identities_at(self, point: Point) -> tuple[int, ...]:
+        ignored = loops.shared_variables(point)
+        if self._loop and point == self._calls[-1]:
+            ignored |= self._loop.variables
+        variables = self._stack.variables_at(point)
+        return tuple(id(variables[name]) for name in sorted(variables.keys() - ignored))

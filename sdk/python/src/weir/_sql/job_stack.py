@@ -26,6 +26,7 @@ _EVENT_WAITS = set(map(code_of, (
 )))
 _QUEUE_READS = set(map(code_of, (asyncio.Queue.get, queue.Queue.get)))
 _QUEUE_WRITES = set(map(code_of, (asyncio.Queue.put, asyncio.Queue.join, queue.Queue.put, queue.Queue.join)))
+_ACQUISITIONS = set(map(code_of, (asyncio.Semaphore.acquire, asyncio.Lock.acquire, threading.Semaphore.acquire)))
 # These either wait for work, or have a timeout.
 _DELIBERATE_WAITS = {code_of(asyncio.wait_for), *_EVENT_WAITS, *_QUEUE_READS}
 _SYNCHRONIZATION = ("threading", "queue", "concurrent.futures.", "asyncio.queues", "asyncio.locks", "asyncio.task")
@@ -114,6 +115,16 @@ class JobStack:
             return None
         items = _locals_of(self._callees[0]).get("self")
         return getattr(items, "unfinished_tasks", getattr(items, "_unfinished_tasks", None))
+
+    @property
+    def waiters_ahead(self) -> int | None:
+        """Returns the job's place at a semaphore or a lock. They have no public list of their waiters."""
+        if not any(frame.f_code in _ACQUISITIONS for frame in self._callees[:2]):
+            return None
+        variables = _locals_of(self._callees[-1])
+        waiters = list(getattr(variables.get("self"), "_waiters", None) or ())
+        waiter = variables.get("fut", variables.get("waiter"))
+        return waiters.index(waiter) if waiter in waiters else None
 
     def variables_of_wait(self) -> list[object]:
         """Among these are the threads, futures or task group that the job waits for."""

@@ -4,7 +4,6 @@ import asyncio
 import threading
 from collections.abc import Iterable, Iterator
 from concurrent.futures import Future
-from itertools import islice
 
 from weir._open_jobs import MAX_EXAMINED, Job, OpenJobs, Origin
 from weir._sql.held_work import HeldWork
@@ -25,24 +24,29 @@ class OtherJobs:
         """Nothing else can complete a task, unlike a bare future."""
         return any(isinstance(future, asyncio.Task) for future in self._awaited)
 
-    def awaited(self) -> list[Job]:
-        others = (job for jobs in self._by_function for job in jobs if job is not self._job)
-        return [job for job in others if job.future() in self._awaited or job.thread in self._awaited]
+    def awaited(self) -> Iterator[Job]:
+        for jobs in self._by_function:
+            awaited = (job for job in jobs if job.future() in self._awaited or job.thread in self._awaited)
+            yield from _latest_to_progress(job for job in awaited if job is not self._job)
 
-    def finite_children(self) -> Iterator[Job]:
+    def finite_children(self, lowest: Origin) -> Iterator[Job]:
         """These may hold the slots of a semaphore."""
         for jobs in self._by_function:
-            children = (job for job in jobs if job.parent is self._job and job.peers.origin > Origin.SETUP)
-            for child in islice(children, MAX_EXAMINED):
+            children = (job for job in jobs if job.parent is self._job and job.peers.origin >= lowest)
+            for child in _latest_to_progress(children):
                 stack = JobStack(child)
                 if not stack.is_endless and not stack.is_in_poll:
                     yield child
 
     def busy_consumers(self) -> Iterator[Job]:
         for jobs in self._by_function:
-            for job in sorted(jobs, key=lambda job: job.progressed_at, reverse=True)[:MAX_EXAMINED]:
+            for job in _latest_to_progress(jobs):
                 if job is not self._job and HeldWork.from_queue(JobStack(job)):
                     yield job
+
+
+def _latest_to_progress(jobs: Iterable[Job]) -> list[Job]:
+    return sorted(jobs, key=lambda job: job.progressed_at, reverse=True)[:MAX_EXAMINED]
 
 
 def _futures_and_threads(value: object, depth: int = 5) -> Iterator[object]:

@@ -18,12 +18,13 @@ class SilentJob:
         self._job = job
         self._stack = stack
         self._polls = [] if stack.awaits_next_item else polls
-        self._should_end = _should_end(stack, job.peers.origin)
+        self._should_end = _should_end(stack, job.origin)
         self._item = HeldWork.from_queue(stack)
         self._work = self._item or self._row()
 
     def judge(self, functions: Iterable[OpenJobs]) -> None:
         job = self._job
+        self._note_place_among_waiters()
         variables = self._work.identify() if self._work else ()
         backlog = self._stack.backlog
         has_other_work = bool(job.hangs_at) and variables != job.variables
@@ -41,10 +42,16 @@ class SilentJob:
             job.active_at = max(job.active_at, excused_at)
             job.hangs_at = self._stack.place
 
+    def _note_place_among_waiters(self) -> None:
+        ahead = self._stack.waiters_ahead
+        if ahead is not None and ahead < (self._job.waiters_ahead or 0):
+            self._job.advanced_at = now()
+        self._job.waiters_ahead = ahead
+
     def _row(self) -> HeldWork | None:
         if not self._stack.path or self._stack.awaits_queue_item:
             return None
-        if self._should_end and self._job.peers.origin == Origin.ROWS:
+        if self._should_end and self._job.origin == Origin.ROWS:
             return HeldWork(self._stack, self._stack.path[0], line=0)
         return next(filter(None, (HeldWork.from_poll(self._stack, poll) for poll in self._polls)), None)
 
@@ -70,10 +77,12 @@ class SilentJob:
 
     def _activity_of(self, others: OtherJobs) -> Iterator[tuple[Job, float]]:
         for job in others.awaited():
-            if self._work:  # so that its own probe does not take it for an idle consumer
-                job.peers.origin = Origin.ROWS
-            yield job, job.silent_since
-        for job in others.finite_children():
+            if self._work:
+                job.awaited_by = self._job
+            may_supervise = self._should_end or not self._work
+            if may_supervise or not JobStack(job).is_endless:
+                yield job, job.silent_since
+        for job in others.finite_children(Origin.SETUP if self._should_end else Origin.REPEATED):
             yield job, max(job.progressed_at, job.child_progressed_at, job.alive_at, job.peers.last_end)
         # Consumers run out of items if their poller hangs, whereas the earlier stages of a pipeline stay busy.
         is_poller = self._polls and not self._item
