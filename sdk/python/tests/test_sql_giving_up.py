@@ -4,12 +4,14 @@ import asyncio
 import logging
 from contextlib import suppress
 from fractions import Fraction
+from http import HTTPStatus
 from xml.parsers.expat import ParserCreate
 
 import pytest
 from sql_fixtures import health_of
 from sql_queue import Queue, Row, attempt, branch_last, charge, helper, post
 
+from weir._sql.messages import error_in_message
 from weir._sql.paths import current_path, may_bypass, whole_path_of
 
 
@@ -122,8 +124,17 @@ def error_at_last(row, save):
     save()
 
 
+def http_status(row, save):
+    status = 200 if post(row) else 503
+    if status >= 300:
+        logging.warning("delivery failed: HTTP %d", status)
+    save()
+
+
 RAISING = [branch_first, branch_last, claimed, shared_write, expression, helper, dispatch, raises_to_retry]
-CATCHING = [own_try, saved_after_try, message, after_last_attempt, by_exception, only_warned, error_at_last]
+CATCHING = [
+    own_try, saved_after_try, message, after_last_attempt, by_exception, only_warned, error_at_last, http_status,
+]
 
 
 @pytest.fixture
@@ -172,6 +183,36 @@ def test_the_empty_claims_and_chores_of_a_quiet_queue_are_no_success(queue, layo
     outage, recovery = [queue.run(with_chores, branch_last, *phase, quiet) for phase in [(80, 1), (4, 0)]]
     assert "ok" not in outage[60:]
     assert recovery[-1] == "ok"
+
+
+@on_postgresql
+def test_a_row_has_succeeded_if_it_passes_the_test_of_its_http_status(queue):
+    assert set(queue.run("between_blocks", http_status, 60, bad_share=0.7)) == {"ok"}
+
+
+@on_postgresql
+def test_another_condition_of_such_a_message_may_only_choose_the_last_attempt(queue):
+    def logs_last(row, save):
+        if post(row):
+            return
+        if row.attempts < 0:
+            logging.error("given up: HTTP 503")
+        save()
+
+    queue.attempts = 1
+    assert "ok" not in queue.run("between_blocks", logs_last, 60, bad_share=1)[40:]
+
+
+@pytest.mark.parametrize("level, message, args, text", [
+    (logging.WARNING, "%s returned %d", (Row(True), HTTPStatus(502)), "<Row> returned 502"),
+    (logging.WARNING, "status=401", (), "status=401"),
+    (logging.WARNING, "HTTP %s", (429,), "None"),
+    (logging.WARNING, "row %s is late", (503,), "None"),
+    (logging.WARNING, "the query returned 500 rows", (), "None"),
+    (logging.ERROR, "row %d", (Row(True),), "row %d"),
+])
+def test_which_messages_are_errors(level, message, args, text):
+    assert str(error_in_message(logging.makeLogRecord({"levelno": level, "msg": message, "args": args}))) == text
 
 
 @on_postgresql

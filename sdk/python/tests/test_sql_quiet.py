@@ -93,6 +93,17 @@ def test_the_errors_of_many_rows_weigh_more_than_the_retries_of_a_few(queue, sha
     assert run_worker(queue, "one_block", "x" * errors, shard_count, 10, logs_id)[-1] == health
 
 
+@pytest.mark.parametrize("rows, health", [(100, "w"), (2, "o")])
+def test_five_slow_errors_of_different_rows_suffice_although_no_poll_is_empty(queue, rows, health):
+    def logs_id(row, save):
+        logging.error("row %s has failed", next(numbers) % rows)
+        save()
+
+    numbers = count()
+    queue.backlog = lambda style, batch: batch and queue.between_blocks(style, batch)
+    assert run_worker(queue, "backlog", "x" * 12, 2, 10, logs_id)[-1] == health
+
+
 @pytest.mark.parametrize("messages", [["S3 is down"], ["status 502", "status 503"], ["rejected", "error 7"]])
 def test_a_message_without_an_id_shows_no_retry(queue, messages):
     def logs_message(row, save):

@@ -117,7 +117,7 @@ class Attempt:
             streak.balance.add_failures(count)
 
     def note_unproven(
-        self, rows: float, writes: list[Path], block: Hashable = None, is_in_other_task: bool = False,
+        self, rows: float, writes: list[Path], block: Hashable = None, may_be_amid_row: bool = False,
         found_rows: FoundRows | None = None,
     ) -> None:
         """Takes rows that have either succeeded or bypassed the failing step. They reduce a stall to a warning."""
@@ -128,7 +128,7 @@ class Attempt:
             self._end_worker_streak()
             streak.balance.add_passes(rows, block)
         # Another task may commit between two calls for one row, of which only the first succeeds.
-        is_proven = not is_in_other_task and streak.watch.has_succeeded(self._shard)
+        is_proven = not may_be_amid_row and streak.watch.has_succeeded(self._shard)
         streak.certain = 0
         has_enough = streak.balance.shows_good_rows
         ownership = ownership_of(self._shard)
@@ -208,15 +208,16 @@ class Attempt:
         streak.watch.note_error(self._shard, error, {step} if step else streak.failing_steps)
         shared = WorkerStreak.find_or_begin(self._shard, self._key)
         shared.add(self._shard, caught)
-        if streak.is_long:
-            self._report(streak, error, shared)
+        has_many_rows = shared.has_several_shards and RowIds.of(self._shard).new_rows(streak.since) >= STREAK_LENGTH
+        if streak.is_long(has_many_rows):
+            self._report(streak, error, has_many_rows)
         else:
             shared.warn_if_long(self._shard, self._kind, error, is_between_blocks=bool(step))
 
-    def _report(self, streak: Streak, error: BaseException, shared: WorkerStreak) -> None:
-        has_many_rows = shared.has_several_shards and RowIds.of(self._shard).new_rows(streak.since) >= STREAK_LENGTH
+    def _report(self, streak: Streak, error: BaseException, has_many_rows: bool) -> None:
         may_be_one_row = streak.is_sparse and streak.errors == streak.count and not needs_repair(decisive(error))
-        if streak.certain >= STREAK_LENGTH and (has_many_rows or not may_be_one_row):
+        is_certain = streak.certain >= STREAK_LENGTH and streak.is_long(has_many_rows=False)  # ids may count attempts
+        if is_certain and (has_many_rows or not may_be_one_row):
             reason = "SHARD_TX_FAILING"
             detail = f"has failed {streak.certain} times in a row, most recently with this error"
         elif streak.balance.has_passes:

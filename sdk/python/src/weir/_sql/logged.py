@@ -12,14 +12,11 @@ from weir._shard import Shard
 from weir._sql import background, outer_errors, spawns
 from weir._sql.caught import Caught
 from weir._sql.inherited import inherit
+from weir._sql.messages import error_in_message
 from weir._sql.optional import in_optional_step
 from weir._sql.row_ids import RowIds
 
 _listener: ContextVar[Caught | None] = ContextVar("weir_log_listener", default=None)
-
-
-class LoggedError(Exception):
-    """Stands for an error message without an exception."""
 
 
 class Listening:
@@ -77,8 +74,8 @@ def _listen(record: logging.LogRecord) -> None:
     error = _error_of(record)
     if error is not None:
         background.note_logged(error)
-    elif record.levelno >= logging.ERROR:  # formatting its arguments could raise, or run queries
-        error = LoggedError(record.msg if isinstance(record.msg, str) else f"see the logger {record.name}")
+    else:
+        error = error_in_message(record)
     if error is None:
         _note_warning()
     elif listener := open_block():

@@ -7,6 +7,7 @@ logged, because some handlers do their ordinary work after a timeout or a cache 
 import logging
 
 from weir._lease import now
+from weir._open_jobs import current_job
 from weir._shard import Shard, ownership_of
 from weir._sql.background import current_task_or_thread
 from weir._sql.caught import Caught
@@ -32,7 +33,7 @@ def note_logged(shard: Shard, error: BaseException, level: int) -> None:
         return
     logged = Logged(
         error, level, whole_path_of(error), current_path(), now(), shard.load, chunk_size(error),
-        id(current_task_or_thread()),
+        id(current_task_or_thread()), current_job.get(),
     )
     attachments.setdefault(FailedRows, FailedRows()).add(logged.raised_at, logged.logged_at)
     earlier: Logged | None = attachments.get(Logged)
@@ -116,7 +117,7 @@ def _note_retried(shard: Shard, logged: Logged) -> None:
 
 def _note_unproven(shard: Shard, series: Series, calls: float, block: Path) -> None:
     attempt = Attempt(shard, _KIND, None)
-    attempt.note_unproven(calls, [block], block, series.is_in_other_task(block), series.found_rows)
+    attempt.note_unproven(calls, [block], block, series.may_be_amid_row(block), series.found_rows)
     if not attempt.follows_failure:
         end_series(shard)
 

@@ -5,10 +5,13 @@ import threading
 from typing import NamedTuple
 
 from weir._lease import now
+from weir._open_jobs import Job, current_job
 from weir._sql.background import current_task_or_thread
 from weir._sql.batches import Batches
 from weir._sql.caught import Caught
 from weir._sql.found_rows import FoundRows
+from weir._sql.handover import Handover
+from weir._sql.messages import tests_http_status
 from weir._sql.paths import (
     Path, check_of, excludes_failed_row, has_returned_at, is_other_branch, may_bypass, order, order_in_task, path_of,
     shares_loop, whole_path_of,
@@ -26,6 +29,7 @@ class Logged(NamedTuple):
     load: int
     chunk: int
     task_id: int
+    job: Job | None
     excused: int = 0  # the errors before it that load has excused, and whose rows the next blocks may still record
 
     @property
@@ -40,10 +44,14 @@ class Logged(NamedTuple):
 class _FoundWork:
     """A run of a block that has found rows. Concurrent tasks all find theirs before the first of them fails."""
 
-    def __init__(self, rows: int) -> None:
-        self.rows = rows
+    def __init__(self, rows: int, handover: Handover | None) -> None:
+        self._rows = rows
+        self._handover = handover
         self._finder = current_task_or_thread()
         self._time = now()
+
+    def rows_handled(self, chunk: int) -> int:
+        return min(self._rows, chunk * self._handover.most_calls_since()) if self._handover else self._rows
 
     def would_have_failed(self, logs_own_errors: bool) -> bool:
         """Reports whether an error of these rows would have been logged by now."""
@@ -79,7 +87,7 @@ class Series:
         self._chunk = max(self._chunk, logged.chunk)
         self._latest = logged
         self._next_block = () if commit.outer_error is not None else path
-        self._with_work = {self._next_block: _FoundWork(commit.rows_of_work)} if commit.rows_of_work else {}
+        self._with_work = {self._next_block: self._found_work(path, commit)} if commit.rows_of_work else {}
 
     def note_block(self, path: Path, commit: Caught) -> None:
         place = self._place_of(path)
@@ -105,13 +113,23 @@ class Series:
     def is_in_other_task(self, path: Path) -> bool:
         return not order(path, self.step) and not order_in_task(path, path_of(self._latest.error))
 
+    def may_be_amid_row(self, path: Path) -> bool:
+        """Reports whether a block can run while another task is between two calls of the step."""
+        job = self._latest.job
+        return self.is_in_other_task(path) and (not job or bool(job.peers.oldest(1)))
+
     def is_ended_by(self, path: Path) -> bool:
         """Takes a block with rows that have no error of their own. They may still share that of their batch."""
         is_recent = now() - self._latest.time < OUTAGE_MEMORY
         is_own_task = self._latest.task_id == id(current_task_or_thread())
         rows_per_call = self._assumed_rows_per_call if is_own_task else self._chunk
         may_share_error = is_recent and self._batches.has_failed and rows_per_call > 1
-        return not may_bypass(path, self.step) and (not may_share_error or self._latest.is_passed_by(path))
+        step = self._check if tests_http_status(self._latest.error, self._check) else self.step
+        return not may_bypass(path, step) and (not may_share_error or self._latest.is_passed_by(path))
+
+    @property
+    def _check(self) -> Path:
+        return check_of(self.step, is_message=self._latest.error.__traceback__ is None)
 
     @property
     def _assumed_rows_per_call(self) -> int:
@@ -131,8 +149,7 @@ class Series:
     def _place_of(self, path: Path) -> int:
         """The block of a good row may precede an `else` clause that logs the bad ones."""
         place = order(path, self.step)
-        check = check_of(self.step, is_message=self._latest.error.__traceback__ is None)
-        return 1 if place < 0 and is_other_branch(path, self.step, check) else place
+        return 1 if place < 0 and is_other_branch(path, self.step, self._check) else place
 
     def _replace_found_work(self, path: Path, commit: Caught, logs_own_errors: bool) -> int:
         """A block may claim rows, so only its next run shows that they have passed the step without an error."""
@@ -141,5 +158,12 @@ class Series:
             return 0
         self._with_work.pop(path, None)
         if commit.rows_of_work and (commit.writes.sites() or path == self._next_block):
-            self._with_work[path] = _FoundWork(commit.rows_of_work)
-        return earlier.rows if earlier else 0
+            self._with_work[path] = self._found_work(path, commit)
+        return earlier.rows_handled(self._chunk) if earlier else 0
+
+    def _found_work(self, path: Path, commit: Caught) -> _FoundWork:
+        """A block that reads nothing is no claim, and may store the results of the other jobs."""
+        job = self._latest.job
+        if job and job is not current_job.get() and commit.writes.reads and self.is_in_other_task(path):
+            return _FoundWork(commit.rows_of_work, Handover(job, self.step))
+        return _FoundWork(commit.rows_of_work, None)

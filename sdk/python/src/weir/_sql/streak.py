@@ -59,9 +59,9 @@ class Streak:
         """Reports whether the failures have continued after an empty poll."""
         return self.count > self.empty_poll_at
 
-    @property
-    def is_long(self) -> bool:
-        seconds = SPARSE_STALL if self.has_gaps and self.errors < SPARSE_ERRORS else STREAK_STALL
+    def is_long(self, has_many_rows: bool) -> bool:
+        may_be_retries = self.has_gaps and self.errors < SPARSE_ERRORS and not has_many_rows
+        seconds = SPARSE_STALL if may_be_retries else STREAK_STALL
         failures = max(self.count, self.errors - self.first_errors) if self.duration >= SLOW_RUNS else self.count
         return failures >= STREAK_LENGTH and now() - self.since >= seconds
 
