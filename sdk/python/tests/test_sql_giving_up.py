@@ -191,7 +191,15 @@ def test_a_row_has_succeeded_if_it_passes_the_test_of_its_http_status(queue):
 
 
 @on_postgresql
-def test_another_condition_of_such_a_message_may_only_choose_the_last_attempt(queue):
+@pytest.mark.parametrize("also_tests_status", [False, True])
+def test_another_condition_of_such_a_message_may_only_choose_the_last_attempt(queue, also_tests_status):
+    def logs_last_or_permanent(row, save, status=503):
+        if post(row):
+            return
+        if status == 400 or row.attempts < 0:
+            logging.error("given up: HTTP %d", status)
+        save()
+
     def logs_last(row, save):
         if post(row):
             return
@@ -200,7 +208,8 @@ def test_another_condition_of_such_a_message_may_only_choose_the_last_attempt(qu
         save()
 
     queue.attempts = 1
-    assert "ok" not in queue.run("between_blocks", logs_last, 60, bad_share=1)[40:]
+    style = logs_last_or_permanent if also_tests_status else logs_last
+    assert "ok" not in queue.run("between_blocks", style, 60, bad_share=1)[40:]
 
 
 @pytest.mark.parametrize("level, message, args, text", [

@@ -33,8 +33,9 @@ def tests_http_status(error: BaseException, check: Path) -> bool:
     if not isinstance(error, LoggedError) or not check or not _HTTP_ERROR.search(str(error)):
         return False
     function, position = check[-1]
-    line = (step for step in function.instructions if function.position_of(step.offset)[0] == position[0])
-    return any(step.opname.startswith("LOAD_") and step.argval in _STATUS_TESTS for step in line)
+    line = [step for step in function.instructions if function.position_of(step.offset)[0] == position[0]]
+    is_only_test = sum(len(function.graph[step.offset]) > 1 for step in line) == 1
+    return is_only_test and any(step.opname.startswith("LOAD_") and step.argval in _STATUS_TESTS for step in line)
 
 
 def is_plain(value: object) -> bool:
