@@ -117,7 +117,7 @@ class Attempt:
             streak.balance.add_failures(count)
 
     def note_unproven(
-        self, rows: float, writes: list[Path], block: Hashable = None, may_be_amid_row: bool = False,
+        self, rows: float, writes: list[Path], block: Hashable = None, trusts_return: bool = True,
         found_rows: FoundRows | None = None,
     ) -> None:
         """Takes rows that have either succeeded or bypassed the failing step. They reduce a stall to a warning."""
@@ -127,8 +127,7 @@ class Attempt:
         if rows and not streak.watch.is_broken(self._shard):
             self._end_worker_streak()
             streak.balance.add_passes(rows, block)
-        # Another task may commit between two calls for one row, of which only the first succeeds.
-        is_proven = not may_be_amid_row and streak.watch.has_succeeded(self._shard)
+        is_proven = trusts_return and streak.watch.has_succeeded(self._shard)
         streak.certain = 0
         has_enough = streak.balance.shows_good_rows
         ownership = ownership_of(self._shard)

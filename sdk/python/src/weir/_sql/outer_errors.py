@@ -117,7 +117,7 @@ def _note_retried(shard: Shard, logged: Logged) -> None:
 
 def _note_unproven(shard: Shard, series: Series, calls: float, block: Path) -> None:
     attempt = Attempt(shard, _KIND, None)
-    attempt.note_unproven(calls, [block], block, series.may_be_amid_row(block), series.found_rows)
+    attempt.note_unproven(calls, [block], block, series.trusts_return(block, calls), series.found_rows)
     if not attempt.follows_failure:
         end_series(shard)
 

@@ -113,10 +113,13 @@ class Series:
     def is_in_other_task(self, path: Path) -> bool:
         return not order(path, self.step) and not order_in_task(path, path_of(self._latest.error))
 
-    def may_be_amid_row(self, path: Path) -> bool:
-        """Reports whether a block can run while another task is between two calls of the step."""
+    def trusts_return(self, path: Path, calls: float) -> bool:
+        """Reports whether a return of the step shows a good row by the time of a block.
+
+        Another task may be between two calls for one row, of which only the first succeeds, or may have had no rows.
+        """
         job = self._latest.job
-        return self.is_in_other_task(path) and (not job or bool(job.peers.oldest(1)))
+        return not self.is_in_other_task(path) or (calls > 0 and job is not None and not job.peers.oldest(1))
 
     def is_ended_by(self, path: Path) -> bool:
         """Takes a block with rows that have no error of their own. They may still share that of their batch."""
