@@ -344,6 +344,7 @@ HEALTHY_PROGRAMS = {
             try:
                 await asyncio.wait_for(items.get(), 0.001)
             except asyncio.TimeoutError:
+                shard.check()  # without it, probes that all find the next call cannot tell it from a hang
                 await short_request()
     """,
 }
