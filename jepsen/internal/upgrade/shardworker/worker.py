@@ -3,6 +3,7 @@
 The generator of an archive runs it with the release's package, and the tests with the current one.
 """
 
+import faulthandler
 import json
 import logging
 import signal
@@ -58,3 +59,5 @@ with ExitStack() as workers:
         )
         workers.enter_context(weir.Worker(settings, handler(at)))
     stopping.wait()
+    # A test waits 90 s for the exit. If it fails without these stacks, the main thread has not seen the signal.
+    faulthandler.dump_traceback_later(75)
