@@ -225,6 +225,16 @@ STUCK_PROGRAMS = {
         while row := await items.get():
             await asyncio.wait([start(request), start(keep_alive)])
     """,
+    "task: join of a queue that only grows": """
+        async def feed():
+            while not await short_request():
+                items.put_nowait("row")
+        start(feed)
+        while True:
+            fetch()
+            await items.join()
+            await sleep(1)
+    """,
     "task: poller beside a busy consumer": """
         await output.put("slow")
         while True:

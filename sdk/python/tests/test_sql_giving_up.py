@@ -214,6 +214,8 @@ def test_another_condition_of_such_a_message_may_only_choose_the_last_attempt(qu
 
 @pytest.mark.parametrize("level, message, args, text", [
     (logging.WARNING, "%s returned %d", (Row(True), HTTPStatus(502)), "<Row> returned 502"),
+    (logging.ERROR, "token %s: HTTP %s", ("secret", "502"), "token <str>: HTTP 502"),
+    (logging.WARNING, "%s", ("HTTP 503 from /hook?key=secret",), "HTTP 503"),
     (logging.WARNING, "status=401", (), "status=401"),
     (logging.WARNING, "HTTP %s", (429,), "None"),
     (logging.WARNING, "row %s is late", (503,), "None"),

@@ -109,6 +109,10 @@ class JobStack:
         return is_task_group or modules[0].startswith(_SYNCHRONIZATION) or "concurrent.futures._base" in modules
 
     @property
+    def joins_queue(self) -> bool:
+        return self._callee in _QUEUE_WRITES and self._callees[0].f_code.co_name == "join"
+
+    @property
     def backlog(self) -> int | None:
         """Counts the unfinished items of the queue whose consumers the job waits for."""
         if self._callee not in _QUEUE_WRITES:

@@ -4,7 +4,6 @@ import logging
 import re
 from contextlib import suppress
 from http import HTTPStatus
-from uuid import UUID
 
 from weir._sql.paths import Path
 
@@ -38,11 +37,6 @@ def tests_http_status(error: BaseException, check: Path) -> bool:
     return is_only_test and any(step.opname.startswith("LOAD_") and step.argval in _STATUS_TESTS for step in line)
 
 
-def is_plain(value: object) -> bool:
-    """Formatting values of other types could raise, or run queries."""
-    return type(value) is str or isinstance(value, UUID) or (type(value) is int and value.bit_length() <= 128)
-
-
 def _text_of(record: logging.LogRecord) -> str:
     if not isinstance(record.msg, str):
         return f"see the logger {record.name}"
@@ -53,6 +47,9 @@ def _text_of(record: logging.LogRecord) -> str:
 
 
 def _printable(value: object) -> object:
+    """Keeps only numbers and statuses. Text may hold a secret, which the application's log filters remove too late."""
     if isinstance(value, HTTPStatus):
         return value.value
-    return value if is_plain(value) or type(value) in (float, bool) else f"<{type(value).__name__}>"
+    if type(value) is str and (status := re.fullmatch(r"\d{3}", value) or _HTTP_ERROR.search(value[:MAX_MESSAGE])):
+        return status[0]
+    return value if type(value) in (int, float, bool) else f"<{type(value).__name__}>"

@@ -6,10 +6,10 @@ An id may also be a customer's, which many rows share. So ids never end a shard'
 import logging
 import math
 import re
+from uuid import UUID
 
 from weir._lease import now
 from weir._shard import Shard, ownership_of
-from weir._sql.messages import is_plain
 
 MAX_REMEMBERED, MAX_TEXT = 200, 200
 # An id that recurs sooner is shared by the rows of a batch, as that of a customer or a server is.
@@ -55,8 +55,12 @@ class RowIds:
 
 
 def _ids_in(record: logging.LogRecord) -> tuple[str, ...]:
-    """Returns the words with a digit."""
+    """Returns the words with a digit. Formatting values of other types could raise, or run queries."""
     values = record.args if record.args and isinstance(record.args, tuple) else (record.msg,)
-    texts = (str(value)[:MAX_TEXT] for value in values if is_plain(value))
+    texts = (str(value)[:MAX_TEXT] for value in values if _is_plain(value))
     words = (word for text in texts for word in _WORD.findall(text))
     return tuple(word for word in words if any(map(str.isdigit, word)) and not _HTTP_ERROR.fullmatch(word))
+
+
+def _is_plain(value: object) -> bool:
+    return type(value) is str or isinstance(value, UUID) or (type(value) is int and value.bit_length() <= 128)

@@ -28,7 +28,7 @@ class SilentJob:
         variables = self._work.identify() if self._work else ()
         backlog = self._stack.backlog
         has_other_work = bool(job.hangs_at) and variables != job.variables
-        has_queue_moved = bool(job.hangs_at) and None not in (backlog, job.backlog) and backlog != job.backlog
+        has_queue_moved = bool(job.hangs_at) and self._shows_consumption(job.backlog, backlog)
         if has_other_work or not job.hangs_at:
             job.suspected_at = now()
         job.variables = variables
@@ -41,6 +41,12 @@ class SilentJob:
             excused_at = max(self._excuses(functions), default=-math.inf)
             job.active_at = max(job.active_at, excused_at)
             job.hangs_at = self._stack.place
+
+    def _shows_consumption(self, earlier: int | None, backlog: int | None) -> bool:
+        """A full queue accepts an item only after one was taken, whereas one that is joined can grow by itself."""
+        if earlier is None or backlog is None:
+            return False
+        return backlog < earlier if self._stack.joins_queue else backlog != earlier
 
     def _note_place_among_waiters(self) -> None:
         ahead = self._stack.waiters_ahead
