@@ -72,12 +72,13 @@ func (g *Guard) lockRows(ctx context.Context, s store, session int64, rows []row
 	return err
 }
 
-// preempt repeatedly terminates the sessions that block the claim, until the context ends. It returns the last attempt's
-// error.
+// preempt repeatedly terminates the sessions that block the claim, until the context ends. It returns the last error that
+// no termination has followed. An attempt that finds no holder proves nothing, because the claim may just have timed out.
 func (g *Guard) preempt(ctx context.Context, b *blocking, claim func() blockedClaim) (refused error) {
 	// One stalled node may hold many of the rows, so waits after the first are shorter.
 	for delay := g.cfg.Lease / 4; sleep(ctx, delay); delay = g.cfg.Lease / 16 {
-		if err := g.terminateHolders(ctx, b, claim()); err == nil || ctx.Err() == nil {
+		terminated, err := g.terminateHolders(ctx, b, claim())
+		if terminated || (err != nil && ctx.Err() == nil) {
 			refused = err
 		}
 	}
@@ -92,10 +93,10 @@ func sleep(ctx context.Context, d time.Duration) bool {
 	return ctx.Err() == nil
 }
 
-func (g *Guard) terminateHolders(ctx context.Context, b *blocking, claim blockedClaim) (err error) {
+func (g *Guard) terminateHolders(ctx context.Context, b *blocking, claim blockedClaim) (terminated bool, err error) {
 	conn, err := g.cfg.DB.Conn(ctx)
 	if err != nil {
-		return fmt.Errorf("connect to terminate a stalled session: %w", err)
+		return false, fmt.Errorf("connect to terminate a stalled session: %w", err)
 	}
 	defer func() { _ = conn.Close() }()
 	claim.fenceTable = g.cfg.Dialect.renameTables(FenceTable)
@@ -103,7 +104,7 @@ func (g *Guard) terminateHolders(ctx context.Context, b *blocking, claim blocked
 	blocked.Sessions, err = b.holders(ctx, conn, claim)
 	if err != nil {
 		blocked.Err = err
-		return blocked
+		return false, blocked
 	}
 	// Terminating the holder unblocks the claim, which then cancels ctx, possibly before the server has responded to the
 	// termination. Prove needs that response, so the statement gets its own timeout. It is at least 2 s, because the lease that
@@ -113,13 +114,13 @@ func (g *Guard) terminateHolders(ctx context.Context, b *blocking, claim blocked
 	for _, holder := range blocked.Sessions {
 		if _, err := conn.ExecContext(ctx, b.terminate(holder)); err != nil {
 			blocked.Err = err
-			return blocked
+			return false, blocked
 		}
 		if g.cfg.OnEnded != nil {
 			g.cfg.OnEnded(holder)
 		}
 	}
-	return nil
+	return len(blocked.Sessions) > 0, nil
 }
 
 func queryInts(ctx context.Context, conn *sql.Conn, query string, args ...any) (list []int64, err error) {

@@ -258,6 +258,32 @@ func TestMissingRightsAreNamed(t *testing.T) {
 	})
 }
 
+// The server ends a claim's wait before the client learns of that, so the last attempt may find no holder.
+func TestOnlyATerminationClearsARefusal(t *testing.T) {
+	const protected, ordinary = 1, 2
+	statements := map[int64]string{protected: "SELECT * FROM missing", ordinary: "SELECT 1"}
+	preempt := func(attempts ...[]int64) error {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		b := &blocking{
+			terminate: func(session int64) string { return statements[session] },
+			holders: func(context.Context, *sql.Conn, blockedClaim) ([]int64, error) {
+				holders := attempts[0]
+				attempts = attempts[1:]
+				if len(attempts) == 0 {
+					cancel()
+				}
+				return holders, nil
+			},
+		}
+		return sqlite.database(t).guard("", "").preempt(ctx, b, func() blockedClaim { return blockedClaim{} })
+	}
+	var blocked *BlockedError
+	require.ErrorAs(t, preempt([]int64{protected}, nil, nil), &blocked)
+	require.Equal(t, []int64{protected}, blocked.Sessions)
+	require.NoError(t, preempt([]int64{protected}, []int64{ordinary}))
+}
+
 func TestLimitsHoldOnEverySession(t *testing.T) {
 	eachServer(t, func(t *testing.T, p product) {
 		d := p.database(t)
