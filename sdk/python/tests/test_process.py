@@ -55,6 +55,35 @@ def workers(cluster):
     return cluster.command("group", "list")["groups"][0].get("workers")
 
 
+@pytest.mark.parametrize("entry", [
+    "weir.run(config, print)", "weir.run(config, handle)", "asyncio.run(serve())",
+    "start().ended.result()", "start().ended.exception(3600)",
+])
+def test_a_signal_that_another_thread_receives_stops_a_worker_without_shards(start, entry):
+    script = textwrap.dedent("""
+        import asyncio, signal, threading, weir
+        async def handle(shard):
+            pass
+        async def serve():
+            task = asyncio.create_task(weir.serve(config, handle))
+            signal.signal(signal.SIGTERM, lambda *_: task.get_loop().call_soon_threadsafe(task.cancel))
+            await asyncio.wait([task])
+        def start():
+            worker = weir.Worker(config, print)
+            signal.signal(signal.SIGTERM, lambda *_: worker.stop())
+            return worker.start()
+        def receive():
+            pause = threading.Event().wait
+            while not weir._worker.running_workers():
+                pause(0.01)
+            pause(0.3)
+            signal.pthread_kill(threading.get_ident(), signal.SIGTERM)
+        config = weir.Config("g")
+        threading.Thread(target=receive).start()
+    """)
+    assert start(sys.executable, "-c", script + entry).wait(20) == 0
+
+
 def test_a_busy_interpreter_loses_the_lease_and_knows_it(start):
     worker = start(*python("""
         ctypes.PyDLL(None).sleep(2)  # holds the interpreter's lock

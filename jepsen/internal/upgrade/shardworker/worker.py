@@ -3,13 +3,12 @@
 The generator of an archive runs it with the release's package, and the tests with the current one.
 """
 
-import faulthandler
 import json
 import logging
 import signal
 import sqlite3
 import sys
-import threading
+import time
 from collections.abc import Callable
 from contextlib import ExitStack
 from typing import Any
@@ -49,8 +48,8 @@ def handler(database: dict[str, str]) -> Callable[[weir.Shard], None]:
 
 logging.basicConfig(level=logging.INFO)
 config = json.loads(sys.argv[1])
-stopping = threading.Event()
-signal.signal(signal.SIGTERM, lambda *_: stopping.set())
+signals: list[int] = []
+signal.signal(signal.SIGTERM, lambda number, _: signals.append(number))
 with ExitStack() as workers:
     for name, at in config["Databases"].items():
         settings = weir.Config(
@@ -58,6 +57,5 @@ with ExitStack() as workers:
             resizable=True, lease=3, stop_grace=60,
         )
         workers.enter_context(weir.Worker(settings, handler(at)))
-    stopping.wait()
-    # A test waits 90 s for the exit. If it fails without these stacks, the main thread has not seen the signal.
-    faulthandler.dump_traceback_later(75)
+    while not signals:  # a signal that another thread receives does not interrupt a wait of this one
+        time.sleep(0.05)

@@ -9,10 +9,9 @@ from concurrent.futures import wait
 from contextlib import contextmanager
 
 from weir._config import Config
+from weir._ending import POLL_SECONDS
 from weir._runtime import running_loop
 from weir._worker import Handler, Worker, needs_loop
-
-POLL_SECONDS = 0.05
 
 
 def run(config: Config, handler: Handler, shutdown: threading.Event | None = None) -> None:
@@ -53,7 +52,7 @@ async def _await_end(worker: Worker, shutdown: threading.Event | None) -> None:
         ended = asyncio.wrap_future(worker.ended)
         ended.add_done_callback(lambda _: ended.exception())  # the end of the block raises it, so asyncio need not warn
         while not ended.done() and not (shutdown and shutdown.is_set()):
-            await asyncio.wait([ended], timeout=POLL_SECONDS if shutdown else None)
+            await asyncio.wait([ended], timeout=POLL_SECONDS)
 
 
 @contextmanager

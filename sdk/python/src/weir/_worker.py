@@ -14,6 +14,7 @@ from typing import NoReturn
 from weir._api import Servers
 from weir._calls import Caller, is_async
 from weir._config import Config
+from weir._ending import Ending
 from weir._errors import WeirError, describe
 from weir._exits import ExitProof
 from weir._incarnation import HandlerHung, Incarnation, Waker
@@ -90,7 +91,7 @@ class Worker:
         self._lapses = 0  # of earlier incarnations
         self._stop_requested = False
         self._left = threading.Event()
-        self.ended: Future[None] = Future()
+        self.ended: Future[None] = Ending()
         """Completes when the worker has ended. It has an exception if that was for an error."""
 
     @property
