@@ -32,6 +32,20 @@ class Pool:
     last_end: float = -math.inf
 
 
+@dataclass
+class Findings:
+    """What the probes have found since a job fell silent."""
+
+    probed_at: float = -math.inf
+    hangs_at: str = ""
+    suspected_at: float = -math.inf
+    variables: tuple[int, ...] = ()
+    backlog: int | None = None
+    waiters_ahead: int | None = None  # at a semaphore or a lock
+    advanced_at: float = -math.inf
+    awaited_by: "Findings | None" = None  # of a job that holds work
+
+
 @dataclass(eq=False)
 class Job:
     peers: "OpenJobs"
@@ -45,15 +59,7 @@ class Job:
     # A probe decides whether these two count as activity.
     alive_at: float = -math.inf
     child_progressed_at: float = -math.inf
-    probed_at: float = -math.inf
-    # What the probes have found since the job fell silent.
-    hangs_at: str = ""
-    suspected_at: float = -math.inf
-    variables: tuple[int, ...] = ()
-    backlog: int | None = None
-    waiters_ahead: int | None = None  # at a semaphore or a lock
-    advanced_at: float = -math.inf
-    awaited_by: "Job | None" = None  # a job that holds work
+    findings: Findings = field(default_factory=Findings)
 
     def task(self) -> "asyncio.Task[Any] | None":
         future = self.future()
@@ -62,7 +68,8 @@ class Job:
     @property
     def origin(self) -> Origin:
         """A job is no idle consumer while the work of another depends on it."""
-        return Origin.ROWS if self.awaited_by and self.awaited_by.hangs_at else self.peers.origin
+        waiter = self.findings.awaited_by
+        return Origin.ROWS if waiter and waiter.hangs_at else self.peers.origin
 
     @property
     def silent_since(self) -> float:
@@ -71,7 +78,7 @@ class Job:
     def note_activity(self) -> None:
         self.active_at = now()
         self.pool = None
-        self.hangs_at = ""
+        self.findings.hangs_at = ""
 
 
 current_job: ContextVar[Job | None] = ContextVar("weir_current_job", default=None)
@@ -140,7 +147,7 @@ class OpenJobs:
         with self._lock:
             self._jobs.pop(job, None)
             self.returns += has_returned
-        job.hangs_at = ""
+        job.findings.hangs_at = ""
         job.parent = None  # or jobs that each start the next would form an endless chain
 
     def oldest(self, limit: int = MAX_EXAMINED) -> list[Job]:

@@ -63,16 +63,17 @@ class JobSilence:
             self.queue_moved_at = max(self.queue_moved_at, pool.last_end)
         silent = [job for job in oldest if now() - job.silent_since >= self._limit / 2]
         for job in silent:
-            self.queue_moved_at = max(self.queue_moved_at, job.advanced_at)
-            if not job.pool and now() - job.probed_at >= PROBE_EVERY:
-                job.probed_at = now()
+            self.queue_moved_at = max(self.queue_moved_at, job.findings.advanced_at)
+            if not job.pool and now() - job.findings.probed_at >= PROBE_EVERY:
+                job.findings.probed_at = now()
                 jobs.probe(job)
-        stuck = min((job for job in silent if job.pool or job.hangs_at), key=lambda job: job.active_at, default=None)
+        suspects = (job for job in silent if job.pool or job.findings.hangs_at)
+        stuck = min(suspects, key=lambda job: job.active_at, default=None)
         if not stuck:
             self._ownership.clear_stall(jobs)
             return
-        place = stuck.hangs_at
-        if place and stuck.waiters_ahead is not None:
+        place = stuck.findings.hangs_at
+        if place and stuck.findings.waiters_ahead is not None:
             detail = f"{jobs.name} cannot get the semaphore or lock at {place}; raise its limit, or find what holds it"
         elif place:
             detail = f"{jobs.name} may hang at {place}; {REMEDY}"

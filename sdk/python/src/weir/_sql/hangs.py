@@ -62,7 +62,7 @@ class HangProbe:
             polls = [poll for path in stack.block_paths for poll in self._polls_before(path)]
             SilentJob(job, stack, polls).judge(ownership.open_jobs.copy().values())
         except Exception as error:
-            job.hangs_at = f"a place that Weir could not read ({describe(error)})"
+            job.findings.hangs_at = f"a place that Weir could not read ({describe(error)})"
 
     def _polls_before(self, path: Path) -> list[loops.Poll]:
         return [poll for block in self._blocks.copy().values() if (poll := loops.poll_before(path, block))]

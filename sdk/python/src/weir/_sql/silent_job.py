@@ -16,6 +16,7 @@ class SilentJob:
 
     def __init__(self, job: Job, stack: JobStack, polls: list[loops.Poll]) -> None:
         self._job = job
+        self._findings = job.findings
         self._stack = stack
         self._polls = [] if stack.awaits_next_item else polls
         self._should_end = _should_end(stack, job.origin)
@@ -24,15 +25,16 @@ class SilentJob:
 
     def judge(self, functions: Iterable[OpenJobs]) -> None:
         job = self._job
+        findings = self._findings
         self._note_place_among_waiters()
         variables = self._work.identify() if self._work else ()
         backlog = self._stack.backlog
-        has_other_work = bool(job.hangs_at) and variables != job.variables
-        has_queue_moved = bool(job.hangs_at) and self._shows_consumption(job.backlog, backlog)
-        if has_other_work or not job.hangs_at:
-            job.suspected_at = now()
-        job.variables = variables
-        job.backlog = backlog
+        has_other_work = bool(findings.hangs_at) and variables != findings.variables
+        has_queue_moved = bool(findings.hangs_at) and self._shows_consumption(findings.backlog, backlog)
+        if has_other_work or not findings.hangs_at:
+            findings.suspected_at = now()
+        findings.variables = variables
+        findings.backlog = backlog
         if has_other_work:
             self._work = None
         if has_queue_moved or (has_other_work and self._item) or self._may_be_idle():
@@ -40,7 +42,7 @@ class SilentJob:
         else:
             excused_at = max(self._excuses(functions), default=-math.inf)
             job.active_at = max(job.active_at, excused_at)
-            job.hangs_at = self._stack.place
+            findings.hangs_at = self._stack.place
 
     def _shows_consumption(self, earlier: int | None, backlog: int | None) -> bool:
         """A full queue accepts an item only after one was taken, whereas one that is joined can grow by itself."""
@@ -50,9 +52,9 @@ class SilentJob:
 
     def _note_place_among_waiters(self) -> None:
         ahead = self._stack.waiters_ahead
-        if ahead is not None and ahead < (self._job.waiters_ahead or 0):
-            self._job.advanced_at = now()
-        self._job.waiters_ahead = ahead
+        if ahead is not None and ahead < (self._findings.waiters_ahead or 0):
+            self._findings.advanced_at = now()
+        self._findings.waiters_ahead = ahead
 
     def _row(self) -> HeldWork | None:
         if not self._stack.path or self._stack.awaits_queue_item:
@@ -77,14 +79,14 @@ class SilentJob:
             yield self._job.child_progressed_at
         if is_retrying or self._stack.awaits_other_job:
             # Each attempt may be a new job.
-            started_by = self._job.suspected_at if is_retrying else math.inf
+            started_by = self._findings.suspected_at if is_retrying else math.inf
             others = self._activity_of(OtherJobs(self._job, self._stack, functions))
             yield from (time for other, time in others if other.started_at <= started_by)
 
     def _activity_of(self, others: OtherJobs) -> Iterator[tuple[Job, float]]:
         for job in others.awaited():
             if self._work:
-                job.awaited_by = self._job
+                job.findings.awaited_by = self._findings
             may_supervise = self._should_end or not self._work
             if may_supervise or not JobStack(job).is_endless:
                 yield job, job.silent_since
