@@ -9,6 +9,8 @@ import pytest
 from sql_fixtures import health_of
 from sql_queue import Queue, charge
 
+from weir._sql import handover
+
 pytestmark = pytest.mark.parametrize("store", ["psycopg2"], indirect=True)
 
 
@@ -72,6 +74,11 @@ def test_rows_that_wait_their_turn_are_no_success(
     seen, items, tick, slots = [], asyncio.Queue(), asyncio.Event(), asyncio.Semaphore(4)
     handler.run(handle)
     assert set(seen[80:]) == {"warning" if one_error_in == 1 else "ok"}
+
+
+def test_a_stack_that_cannot_be_read_neither_fails_a_claim_nor_hides_an_outage(store, handler, monkeypatch):
+    monkeypatch.setattr(handover, "JobStack", lambda _: 1 / 0)
+    test_rows_that_wait_their_turn_are_no_success(store, handler, monkeypatch, "consumers", True, 1, 20, 30)
 
 
 @pytest.mark.skipif(sys.version_info < (3, 12), reason="needs sys.monitoring")

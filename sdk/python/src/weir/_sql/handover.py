@@ -35,9 +35,14 @@ class Handover:
         return sys.maxsize
 
     def _item_of(self, job: Job) -> tuple[int, ...] | None:
+        """This follows a commit, so it must not raise. A job that cannot be read counts as staying at one item."""
+        try:
+            return None if self._has_job_per_row else self._read_item(job)
+        except Exception:
+            return ()
+
+    def _read_item(self, job: Job) -> tuple[int, ...] | None:
         """However a consumer gets its items, it has one while it is in the call that has failed before."""
-        if self._has_job_per_row:
-            return None
         stack = JobStack(job)
         work = HeldWork.from_queue(stack)
         if not work and (call := self._call_in_loop) and call in stack.path:
