@@ -1,11 +1,14 @@
-"""Runs the examples of docs/shards/python-frameworks.md, verbatim, through a kill, a pause and a deploy."""
+"""Runs the examples of the manual, verbatim, through a kill, a pause and a deploy."""
 
+import asyncio
+import logging
 import os
 import re
 import signal
 import subprocess
 import sys
 from contextlib import ExitStack, closing, contextmanager
+from functools import partial
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -39,8 +42,12 @@ ON late.account % 4 = early.account % 4 AND late.id > early.id AND late.token < 
 BATCH = 40
 
 
+def examples_in(page):
+    return re.findall(r"```python\n(.*?)```", page.read_text(), re.DOTALL)
+
+
 def write_project(directory, address):
-    command, application = re.findall(r"```python\n(.*?)```", PAGE.read_text(), re.DOTALL)
+    command, application = examples_in(PAGE)
     assert max(command.count("\n"), application.count("\n")) <= 25
     url = urlsplit(address)
     database = {
@@ -99,3 +106,34 @@ def test_an_example_books_each_event_once(store, framework, weir_cluster, tmp_pa
             pass
     assert store.plain("SELECT event FROM billing_entry ORDER BY event") == list(range(1, 4 * BATCH + 1))
     assert store.plain(STALE) == []
+
+
+def test_the_delivery_example_finishes_its_batch_in_a_deploy(weir_cluster):
+    async def claim(shard, limit):
+        return [{"id": number, "shard": shard} for number in range(limit)]
+
+    async def post(row):
+        posted.append(row["id"])
+        while not row["shard"].stopping.is_set():
+            await asyncio.sleep(0.01)
+        await asyncio.sleep(0.2)
+        if row["id"] == 3:
+            raise OSError("refused")
+
+    async def record(outcome, shard, row):
+        shard.check()
+        outcomes[row["id"]] = outcome
+
+    posted, outcomes = [], {}
+    names = {
+        "asyncio": asyncio, "log": logging, "claim": claim, "post": post,
+        "reschedule": partial(record, "later"), "mark_done": partial(record, "done"),
+    }
+    [example] = (code for code in examples_in(PAGE.with_name("python.md")) if "def deliver" in code)
+    exec(example, names)
+    worker = weir_cluster.start(names["handle"], "deliveries", count=1)
+    eventually(lambda: len(posted) == 10)
+    worker.stop()
+    worker.ended.result(30)
+    assert posted == list(range(10))
+    assert outcomes == {**dict.fromkeys(posted, "done"), 3: "later"}
