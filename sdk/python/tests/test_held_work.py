@@ -57,6 +57,14 @@ STUCK = {
     "future": "await result(future)",
     "semaphore": "await slots.acquire()",
     "queue without task_done": "await output.put(row); await output.join()",
+    "reply in a queue": "reply = await replies.get()",
+    "client from a queue": """
+        client = await replies.get()
+        try:
+            await short_request()
+        finally:
+            replies.put_nowait(client)
+    """,
     "own job": "await result(start(download))",
     "except clause": """
         try:
@@ -163,6 +171,11 @@ HEALTHY = {
         for part in parts:
             await sleep(0.001)
     """,
+    "subscription": """
+        while await replies.get():
+            pass
+    """,
+    "task: reply with a timeout": "await asyncio.wait_for(replies.get(), 3600)",
     "thread: join": "thread = threading.Thread(target=delay); thread.start(); thread.join()",
     "task: gather of a delay": "await asyncio.gather(delay())",
     "task: timeout": "await asyncio.wait_for(request(), 3600)",
@@ -182,6 +195,20 @@ STUCK_PROGRAMS = {
         while row:
             await request()
             row = await items.get()
+    """,
+    "reply for a row that may be queued again": """
+        while row := await items.get():
+            if await replies.get():
+                items.put_nowait(row)
+    """,
+    "job that returns its reply": """
+        async def send(row):
+            await output.put(row)
+            return await replies.get()
+        while not shard.stopping.is_set():
+            for row in fetch():
+                start(send, row)
+            await sleep(0.001)
     """,
     "shared counter": """
         polls = 0
@@ -277,6 +304,42 @@ HEALTHY_PROGRAMS = {
             while not items.empty():
                 await items.get()
             await event.wait()
+    """,
+    "client before the item": """
+        while not shard.stopping.is_set():
+            client = await items.get()
+            try:
+                row = await replies.get()
+            finally:
+                items.put_nowait(client)
+    """,
+    "token before the item": """
+        while await items.get():
+            row = await replies.get()
+    """,
+    "two priorities": """
+        while not shard.stopping.is_set():
+            if not items.empty():
+                row = await items.get()
+            else:
+                row = await replies.get()
+    """,
+    "read at the end of the loop": """
+        row = await items.get()
+        while row:
+            row = await items.get()
+    """,
+    "thread: reply with a timeout": """
+        while row := items.get():
+            replies.get(timeout=3600)
+    """,
+    "task: job that fetches the next item": """
+        async def next_item():
+            return await replies.get()
+        while not shard.stopping.is_set():
+            fetch()
+            await result(start(next_item))
+            await sleep(1)
     """,
     "own queue class": """
         class Inbox:
@@ -423,12 +486,13 @@ def task_tools(handler):
         "start": start, "result": lambda future: future, "sleep": asyncio.sleep, "request": LIBRARY["async_request"],
         "short_request": LIBRARY["async_short_request"], "items": asyncio.Queue(), "output": asyncio.Queue(),
         "event": asyncio.Event(), "future": asyncio.Future(), "slots": asyncio.Semaphore(0),
+        "replies": asyncio.Queue(),
     }
 
 
 def thread_tools(handler):
     def release():
-        for name in ("items", "output"):
+        for name in ("items", "output", "replies"):
             tools[name].put(None)
         while tools["output"].unfinished_tasks:
             tools["output"].task_done()
@@ -441,7 +505,7 @@ def thread_tools(handler):
         "start": handler.pool.submit, "result": concurrent.futures.Future.result, "request": handler.request,
         "sleep": handler.shard.stopping.wait, "short_request": handler.short_request, "items": queue.Queue(),
         "output": queue.Queue(), "event": handler.response, "future": concurrent.futures.Future(),
-        "slots": threading.Semaphore(0),
+        "slots": threading.Semaphore(0), "replies": queue.Queue(),
     }
     return tools
 

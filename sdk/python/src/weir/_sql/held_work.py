@@ -24,7 +24,7 @@ class HeldWork:
     def from_queue(stack: JobStack) -> "HeldWork | None":
         """A queue's own `get` may be the application's code too."""
         if stack.awaits_queue_item:
-            return None
+            return HeldWork._from_other_queue(stack) if stack.awaits_queue_for_ever else None
         for point, callee in reversed(list(zip(stack.path, (*stack.path[1:], None)))):
             if callee and callee.function.code.co_name == "get" and loops.reads_queue(point):
                 return None
@@ -33,8 +33,26 @@ class HeldWork:
         return None
 
     @staticmethod
+    def _from_other_queue(stack: JobStack) -> "HeldWork | None":
+        """A consumer may await a reply or a pooled client. An inner loop that reads a queue is a consumer itself."""
+        for point in reversed(stack.path):
+            if line := loops.other_queue_read_before(point):
+                return HeldWork(stack, point, line)
+            if loops.is_in_while_loop(point):
+                break
+        return None
+
+    @staticmethod
+    def from_start(stack: JobStack) -> "HeldWork | None":
+        """Takes a job that was started like that of a row."""
+        may_fetch = any(map(loops.is_in_while_loop, stack.path)) or all(map(loops.returns_queue_item, stack.path))
+        return None if stack.awaits_queue_item and may_fetch else HeldWork(stack, stack.path[0], line=0)
+
+    @staticmethod
     def from_poll(stack: JobStack, poll: loops.Poll) -> "HeldWork | None":
         if poll.rest[0] not in stack.calls or any(map(loops.is_in_endless_loop, poll.rest[1:])):
+            return None
+        if stack.awaits_queue_item and poll.may_await_messages:
             return None
         work = HeldWork(stack, poll.rest[0], poll.block.position[0])
         return work if poll.is_at_row or (work.is_retried and poll.pauses_elsewhere) else None
@@ -46,7 +64,7 @@ class HeldWork:
     @property
     def can_wait_for_ever(self) -> bool:
         """A sleep or a timeout limits only one pass of a loop. A consumer with an empty queue may await an event."""
-        if self._loop:
+        if self._loop or self._stack.awaits_queue_item:
             return True
         may_be_idle = loops.queue_read_before(self._holder) and loops.can_repeat_without_item(self._holder)
         return self._stack.awaits_event_for_ever and not may_be_idle

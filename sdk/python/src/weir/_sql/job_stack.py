@@ -5,7 +5,7 @@ import gc
 import queue
 import sys
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Hashable, Iterator
 from contextlib import contextmanager
 from types import FrameType
 from typing import Any
@@ -76,8 +76,13 @@ class JobStack:
         return self._callee in _QUEUE_READS or (may_read and self._is_at(loops.reads_queue))
 
     @property
+    def awaits_queue_for_ever(self) -> bool:
+        """`SimpleQueue.get` has no frame that would show a timeout."""
+        return self._waits_for_ever_in(_QUEUE_READS) if self._callee else self._is_at(loops.reads_queue)
+
+    @property
     def awaits_event_for_ever(self) -> bool:
-        return self._callee in _EVENT_WAITS and _locals_of(self._callees[0]).get("timeout") is None
+        return self._waits_for_ever_in(_EVENT_WAITS)
 
     @property
     def is_endless(self) -> bool:
@@ -147,6 +152,9 @@ class JobStack:
     def _is_asleep(self) -> bool:
         """AnyIO has a `sleep` too, and `time.sleep` has no frame."""
         return self._callee.co_name == "sleep" if self._callee else not self.is_task and self._is_at(loops.sleeps)
+
+    def _waits_for_ever_in(self, functions: set[Hashable]) -> bool:
+        return self._callee in functions and _locals_of(self._callees[0]).get("timeout") is None
 
     def _is_at(self, condition: Callable[[Point], bool]) -> bool:
         return bool(self.path) and condition(self.path[-1])

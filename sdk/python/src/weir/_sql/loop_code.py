@@ -5,10 +5,17 @@ import inspect
 from collections.abc import Iterable, Iterator
 from functools import cached_property, lru_cache
 from graphlib import CycleError, TopologicalSorter
+from itertools import pairwise
+from typing import NamedTuple
 
 from weir._sql.control_flow import RETURNS, Function, reachable
 
 Graph = dict[int, list[int]]
+
+
+class QueueRead(NamedTuple):
+    queue: str  # the name of a variable or an attribute
+    store: int | None  # the instruction that assigns the item to a variable
 
 
 class LoopCode:
@@ -82,14 +89,23 @@ class LoopCode:
         return tests
 
     @cached_property
-    def queue_reads(self) -> set[int]:
+    def queue_reads(self) -> dict[int, QueueRead]:
         """A dictionary's `get` has a key, and Django's follows `objects` or another call."""
         is_async = self._function.code.co_flags & inspect.CO_COROUTINE
         return {
-            rest[0].offset for receiver, rest in self._uses("get")
+            rest[0].offset: QueueRead(_name_of(receiver), _first_store(rest)) for receiver, rest in self._uses("get")
             if receiver.opname.startswith("LOAD_") and receiver.argval != "objects" and self._has_no_key(rest[1:3])
             and (not is_async or any(step.opname == "GET_AWAITABLE" for step in rest))
         }
+
+    @cached_property
+    def queue_writes(self) -> dict[int, str]:
+        return {rest[0].offset: _name_of(receiver) for receiver, rest in self._uses("put", "put_nowait")}
+
+    @cached_property
+    def returns_value(self) -> bool:
+        pairs = pairwise(self._function.instructions)
+        return any(step.opname == "RETURN_VALUE" and load.opname != "LOAD_CONST" for load, step in pairs)
 
     def _has_no_key(self, arguments: list[dis.Instruction]) -> bool:
         constants = [self._function.code.co_consts[step.arg or 0] for step in arguments if step.opcode in dis.hasconst]
@@ -122,6 +138,15 @@ def cycle_through(graph: Graph, starts: Iterable[int], avoided: set[int]) -> set
             predecessors.setdefault(target, []).append(offset)
     cycles = (reachable(graph, graph[start], avoided) & reachable(predecessors, [start], avoided) for start in starts)
     return next(filter(None, cycles), set())
+
+
+def _name_of(load: dis.Instruction) -> str:
+    """Python 3.13 joins a load with the preceding one."""
+    return str(load.argval[-1] if isinstance(load.argval, tuple) else load.argval)
+
+
+def _first_store(steps: list[dis.Instruction]) -> int | None:
+    return next((step.offset for step in steps if step.opname.startswith("STORE_")), None)
 
 
 def _is_stop_event(load: dis.Instruction) -> bool:

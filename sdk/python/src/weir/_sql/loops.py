@@ -4,7 +4,7 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from weir._sql.control_flow import RETURNS, reachable
-from weir._sql.loop_code import cycle_through, loop_code_of
+from weir._sql.loop_code import QueueRead, cycle_through, loop_code_of
 from weir._sql.paths import Path, Point, after_common_calls, order
 
 
@@ -80,13 +80,37 @@ def is_in_endless_loop(point: Point) -> bool:
 def queue_read_before(point: Point) -> int:
     """Returns the last line up to a call that reads a queue, if the loop around the call reads one, or else 0."""
     code = loop_code_of(point.function)
-    lines = code.lines_of(code.queue_reads) if code.queue_reads & _loop_with_errors_at(point) else ()
+    lines = code.lines_of(code.queue_reads) if code.queue_reads.keys() & _loop_with_errors_at(point) else ()
     return max((line for line in lines if line <= point.position[0]), default=0)
+
+
+def other_queue_read_before(point: Point) -> int:
+    """Returns the line at which each pass of a loop takes an item, from a queue that the call does not read, or else 0.
+
+    What the loop always puts back is a resource, such as a connection, with which it may then wait for work.
+    """
+    code = loop_code_of(point.function)
+    offsets = _offsets_in_line(point)
+    for queue in {read.queue for read in code.queue_reads.values()} - {read.queue for read in _reads_at(point)}:
+        stores = {read.store for read in code.queue_reads.values() if read.queue == queue and read.store}
+        writes = {offset for offset, name in code.queue_writes.items() if name == queue}
+        line = max((line for line in code.lines_of(stores) if line < point.position[0]), default=0)
+        is_optional = cycle_through(code.graph_with_errors, offsets, stores | code.loops_over_rows)
+        is_kept = cycle_through(code.graph, stores & _loop_with_errors_at(point), writes)
+        if line and is_kept and not is_optional:
+            return line
+    return 0
+
+
+def returns_queue_item(point: Point) -> bool:
+    """Reports whether a function may only fetch items for another job, so that it can wait with a timeout."""
+    code = loop_code_of(point.function)
+    return not code.queue_writes and code.returns_value
 
 
 def can_repeat_without_item(point: Point) -> bool:
     code = loop_code_of(point.function)
-    avoided = code.queue_reads | code.loops_over_rows
+    avoided = code.queue_reads.keys() | code.loops_over_rows
     return bool(cycle_through(code.graph, point.function.offsets_at(point.position), avoided))
 
 
@@ -98,8 +122,7 @@ def shared_variables(point: Point) -> set[str]:
 
 
 def reads_queue(point: Point) -> bool:
-    code = loop_code_of(point.function)
-    return point.position[0] in code.lines_of(code.queue_reads)
+    return bool(_reads_at(point))
 
 
 def sleeps(point: Point) -> bool:
@@ -109,6 +132,11 @@ def sleeps(point: Point) -> bool:
 
 def is_iterating(point: Point, offset: int) -> bool:
     return offset in point.function.offsets_of(("FOR_ITER",))
+
+
+def _reads_at(point: Point) -> list[QueueRead]:
+    code = loop_code_of(point.function)
+    return [read for offset, read in code.queue_reads.items() if code.lines[offset] == point.position[0]]
 
 
 def _sleeps_around(point: Point) -> set[int]:
@@ -135,15 +163,18 @@ def _loop_after(point: Point, line: int) -> set[int]:
     """Returns the loop around a call that begins after a line, and neither takes nor awaits the next row or item."""
     code = loop_code_of(point.function)
     avoided = {offset for offset in code.graph if 0 < code.lines[offset] <= line}
-    avoided |= code.loops_over_rows | code.queue_reads | code.uses_of("empty")
-    same_line = [offset for offset in code.graph if code.lines[offset] == point.position[0]]  # see _while_loops_at
-    return cycle_through(code.graph_with_errors, same_line, avoided)
+    avoided |= code.loops_over_rows | code.queue_reads.keys() | code.uses_of("empty")
+    return cycle_through(code.graph_with_errors, _offsets_in_line(point), avoided)
+
+
+def _offsets_in_line(point: Point) -> list[int]:
+    """The compiler puts a copy of a `while` loop's condition before the loop."""
+    return [offset for offset, line in loop_code_of(point.function).lines.items() if line == point.position[0]]
 
 
 @lru_cache(maxsize=1024)
 def _while_loops_at(point: Point) -> set[range]:
-    """Goes by the line, because the compiler puts a copy of the condition before the loop."""
-    offsets = {offset for offset in point.function.graph if point.function.position_of(offset)[0] == point.position[0]}
+    offsets = set(_offsets_in_line(point))
     return {loop for loop in loop_code_of(point.function).while_loops if not offsets.isdisjoint(loop)}
 
 

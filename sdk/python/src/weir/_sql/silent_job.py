@@ -19,7 +19,7 @@ class SilentJob:
         self._findings = job.findings
         self._stack = stack
         self._polls = [] if stack.awaits_next_item else polls
-        self._should_end = _should_end(stack, job.origin)
+        self._should_end = should_end(stack, job.origin)
         self._item = HeldWork.from_queue(stack)
         self._work = self._item or self._row()
 
@@ -57,10 +57,10 @@ class SilentJob:
         self._findings.waiters_ahead = ahead
 
     def _row(self) -> HeldWork | None:
-        if not self._stack.path or self._stack.awaits_queue_item:
+        if not self._stack.path or (self._stack.awaits_queue_item and not self._stack.awaits_queue_for_ever):
             return None
         if self._should_end and self._job.origin == Origin.ROWS:
-            return HeldWork(self._stack, self._stack.path[0], line=0)
+            return HeldWork.from_start(self._stack)
         return next(filter(None, (HeldWork.from_poll(self._stack, poll) for poll in self._polls)), None)
 
     def _may_be_idle(self) -> bool:
@@ -98,7 +98,7 @@ class SilentJob:
             yield from ((job, job.active_at) for job in others.busy_consumers())
 
 
-def _should_end(stack: JobStack, origin: Origin) -> bool:
+def should_end(stack: JobStack, origin: Origin) -> bool:
     """A loop with an exit may retry one row, or read until a connection closes.
 
     A thread that is started repeatedly is taken for the former. Nothing can cancel it, so it should not block for long.
