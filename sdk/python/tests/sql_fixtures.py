@@ -3,7 +3,7 @@
 import os
 import sqlite3
 import uuid
-from contextlib import closing
+from contextlib import asynccontextmanager, closing
 from urllib.parse import urlsplit
 
 import asyncpg
@@ -16,11 +16,14 @@ import sqlalchemy
 from sqlalchemy.ext.asyncio import create_async_engine
 
 import weir.sql
+import weir.sqlalchemy
 from weir._lease import Period, now
 from weir._shard import Ownership, Shard, Tenure, ownership_of
 from weir.v1.session_pb2 import Work
 
 SERVERS = ["psycopg2", "psycopg2 with autocommit", "psycopg", "pymysql", "pymysql with autocommit"]
+ENGINES = ["asyncpg engine"] + ([] if sqlalchemy.__version__.startswith("1.") else ["psycopg engine"])
+ASYNC_KINDS = ["asyncpg", "psycopg", *ENGINES]
 
 
 def connect(driver, address, autocommit=False):
@@ -54,6 +57,20 @@ def connect_async(driver, address):
 def async_engine_for(driver, address, **options):
     url = urlsplit(address)._replace(scheme=f"postgresql+{driver}", query="").geturl()
     return create_async_engine(url, connect_args={"ssl" if driver == "asyncpg" else "sslmode": "disable"}, **options)
+
+
+@asynccontextmanager
+async def database(kind, address, size=1, explicit_commits=None, **options):
+    driver, _, has_engine = kind.partition(" ")
+    if has_engine:
+        engine = async_engine_for(driver, address, pool_size=size, max_overflow=0, **options)
+        yield weir.sqlalchemy.AsyncDatabase(engine, explicit_commits=explicit_commits)
+        assert engine.sync_engine.pool.checkedout() == 0
+        await engine.dispose()
+    else:
+        db = weir.sql.AsyncDatabase(lambda: connect_async(driver, address), size)
+        yield db
+        await db.close()
 
 
 def django_alias(driver, address, **options):

@@ -27,23 +27,6 @@ everywhere = pytest.mark.parametrize("store", ["psycopg2", "pymysql", "sqlite3"]
 on_postgres = pytest.mark.parametrize("store", ["psycopg2"], indirect=True)
 
 
-@pytest.fixture
-def alias(store):
-    yield django_alias(store.driver, store.address)
-    connections.close_all()
-
-
-@pytest.fixture
-def rows(store, alias):
-    class Row(models.Model):
-        v = models.IntegerField(primary_key=True)
-
-        class Meta:
-            app_label = db_table = store.table
-
-    return Row.objects.using(alias)
-
-
 @everywhere
 def test_inner_blocks_are_savepoints_and_hooks_follow_the_commit(store, alias, rows):
     shard, heard = store.shard(1), []

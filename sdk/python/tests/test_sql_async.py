@@ -6,13 +6,13 @@ import itertools
 import socket
 import types
 from collections import Counter
-from contextlib import asynccontextmanager, suppress
+from contextlib import suppress
 from urllib.parse import urlsplit
 
 import pytest
 import sqlalchemy.orm
 from link import Link
-from sql_fixtures import async_engine_for, connect_async, engine_for
+from sql_fixtures import ENGINES, ASYNC_KINDS, async_engine_for, connect_async, database, engine_for
 from sqlalchemy.ext.asyncio import AsyncSession
 
 import weir
@@ -22,10 +22,8 @@ from weir._shard import ownership_of
 from weir._sql import failing
 from weir.testing import eventually
 
-ENGINES = ["asyncpg engine"] + ([] if sqlalchemy.__version__.startswith("1.") else ["psycopg engine"])
 pytestmark = pytest.mark.parametrize("store", ["psycopg2"], indirect=True)
-KINDS = ["asyncpg", "psycopg", *ENGINES]
-every_kind = pytest.mark.parametrize("kind", KINDS)
+every_kind = pytest.mark.parametrize("kind", ASYNC_KINDS)
 
 
 def in_loop(test):
@@ -34,20 +32,6 @@ def in_loop(test):
         asyncio.run(asyncio.wait_for(test(**fixtures), 120))
 
     return run
-
-
-@asynccontextmanager
-async def database(kind, address, size=1, explicit_commits=None, **options):
-    driver, _, has_engine = kind.partition(" ")
-    if has_engine:
-        engine = async_engine_for(driver, address, pool_size=size, max_overflow=0, **options)
-        yield weir.sqlalchemy.AsyncDatabase(engine, explicit_commits=explicit_commits)
-        assert engine.sync_engine.pool.checkedout() == 0
-        await engine.dispose()
-    else:
-        db = weir.sql.AsyncDatabase(lambda: connect_async(driver, address), size)
-        yield db
-        await db.close()
 
 
 async def execute(handle, statement):
@@ -74,7 +58,7 @@ def at_each_await(coroutine, action):
             resume = functools.partial(coroutine.throw, error)
 
 
-@pytest.mark.parametrize("kind, explicit", [(kind, None) for kind in KINDS] + [(kind, True) for kind in ENGINES])
+@pytest.mark.parametrize("kind, explicit", [(kind, None) for kind in ASYNC_KINDS] + [(kind, True) for kind in ENGINES])
 @pytest.mark.parametrize("times", [1, 2], ids=["once", "also during the cleanup"])
 @in_loop
 async def test_a_cancellation_at_every_await(store, kind, explicit, times):

@@ -148,7 +148,8 @@ class Asyncpg(AsyncGuard):
 
     async def _send(self, method: Method, protocol: Any, /, *args: Any, **kwargs: Any) -> Any:
         statement = args[0] if args else kwargs["state"]
-        self._admit(self._connection, sql=statement if isinstance(statement, str) else statement.query)
+        sql = statement if isinstance(statement, str) else statement.query
+        self._admit(self._connection, sql=sql, parameters=args[1] if len(args) > 1 else kwargs.get("args"))
         try:
             result = await self._noting_error(method(protocol, *args, **kwargs))
         except asyncio.CancelledError:

@@ -1,4 +1,4 @@
-"""Reports a handler's queries outside its blocks that hang or keep failing.
+"""Reports a handler's queries outside its blocks that hang, keep failing or ask for no rows.
 
 A handler often looks for work before it opens a block. If it only logs the errors of that, no block would show them.
 """
@@ -11,6 +11,7 @@ from functools import wraps
 from typing import Any
 
 from django.db.backends.base.base import BaseDatabaseWrapper
+from django.db.models.sql.query import Query
 
 from weir._calls import must_fence
 from weir._lease import now
@@ -20,6 +21,7 @@ from weir._sql.failing import Attempt
 from weir._sql.failures import Failure, classify
 from weir._sql.logged import tell_open_block
 from weir._sql.sites import call_site
+from weir._sql.zero_limit import note_limit
 
 # A statement is recognized by its beginning, up to the first literal or parameter.
 _VALUE = re.compile(r"\b\d|['%]")
@@ -32,6 +34,19 @@ def install() -> None:
     """Django has neither a signal nor a wrapper for these failures, and any thread may have a connection."""
     BaseDatabaseWrapper.connect = _watching(BaseDatabaseWrapper.connect, "connecting to the database")
     BaseDatabaseWrapper.commit = _watching(BaseDatabaseWrapper.commit, "an unfenced commit at the database", call_site)
+    Query.set_limits = _noting_limit(Query.set_limits)
+
+
+def _noting_limit(set_limits: Callable[..., None]) -> Callable[..., None]:
+    """Django sends no query for `rows[:0]`. The page of an empty table is `rows[0:0]`."""
+    @wraps(set_limits)
+    def call(query: Any, low: int | None = None, high: int | None = None) -> None:
+        shard = must_fence.get()
+        if isinstance(shard, Shard) and low is None:
+            note_limit(shard, is_zero=high == 0)
+        set_limits(query, low, high)
+
+    return call
 
 
 def _watching(

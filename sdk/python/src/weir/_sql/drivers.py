@@ -50,8 +50,10 @@ class Psycopg2(_Libpq):
 
     def _execute(self, method: Method, cursor: Any, /, *args: Any, **kwargs: Any) -> Any:
         sql = args[0] if args else kwargs.get("query", kwargs.get("sql"))
+        parameters = args[1] if len(args) > 1 else kwargs.get("vars")
         with self._lock:
-            self._admit(cursor.connection, cursor, sql.as_string(cursor) if hasattr(sql, "as_string") else sql)
+            text = sql.as_string(cursor) if hasattr(sql, "as_string") else sql
+            self._admit(cursor.connection, cursor, text, parameters)
             return method(cursor, *args, **kwargs)
 
 
@@ -84,7 +86,7 @@ class Psycopg(_Libpq):
 
     def _convert(self, method: Method, cursor: Any, /, *args: Any, **kwargs: Any) -> Any:
         converted = method(cursor, *args, **kwargs)
-        self._admit(cursor.connection, cursor, bytes(converted.query))
+        self._admit(cursor.connection, cursor, bytes(converted.query), converted.params)
         return converted
 
     def _reset(self, method: Method, /, *args: Any, **kwargs: Any) -> Any:
@@ -194,7 +196,7 @@ class Sqlite3(Guard):
 
     def _execute(self, method: Method, cursor: Any, sql: str, /, *args: Any, **kwargs: Any) -> Any:
         with self._lock:
-            self._admit(cursor.connection, cursor, sql)
+            self._admit(cursor.connection, cursor, sql, args[0] if args else None)
             return method(cursor, sql, *args, **kwargs)
 
     def _execute_many(self, method: Method, cursor: Any, sql: str, rows: Iterable[Any]) -> Any:

@@ -12,7 +12,9 @@ from weir._errors import WeirError
 from weir._sql import subclass
 from weir._sql.block import Block, rolled_back
 from weir._sql.dialects import Link, Owner
+from weir._sql.limit_clause import has_zero_limit
 from weir._sql.syntax import Syntax
+from weir._sql.zero_limit import note_limit
 
 # A hook replaces a method of the driver. Its arguments are that method, the object, and the arguments of the call.
 Method = Callable[..., Any]
@@ -155,7 +157,7 @@ class Guard(ABC):
             return block
         raise outside_block()
 
-    def _admit(self, connection: Any, cursor: Any = None, sql: object = None) -> None:
+    def _admit(self, connection: Any, cursor: Any = None, sql: object = None, parameters: object = None) -> None:
         """Raises unless a statement may run. The caller holds the lock until it has."""
         block = self._caller(cursor)
         if not block:
@@ -166,6 +168,8 @@ class Guard(ABC):
             if word := syntax.ending(sql):
                 block.fail(rolled_back(f"the statement {word} would end the fenced transaction"))
             block.caught.note_statement(sql, syntax, cursor)
+            if (is_zero := has_zero_limit(sql, parameters)) is not None:
+                note_limit(block.link.shard, is_zero)
         block.has_new_work = True
 
     def _require_open(self, block: Block, connection: Any) -> None:
