@@ -2,9 +2,12 @@
 
 import asyncio
 import random
+from contextvars import Context
+from functools import partial
 
 import pytest
 import sqlalchemy
+from django.core.handlers.exception import convert_exception_to_response
 from sql_fixtures import ASYNC_KINDS, database, health_of
 
 import weir.django  # noqa: F401
@@ -103,6 +106,26 @@ def test_only_a_job_at_work_explains_a_lack_of_slots(store, handler, poll, job, 
     assert ("warning" in poll(query, [1, 1] + [0] * 15)) == warns
     if warns:
         assert "the query at test_sql_zero_limit.py:" in ownership_of(handler.shard).report().detail
+
+
+@on_postgres
+def test_a_poller_in_a_job_does_not_excuse_itself(store, handler, poll):
+    async def work_for_a_while(limit):
+        for _ in range(10):
+            await asyncio.to_thread(search, store, handler.shard, limit)
+            handler.skipped += 10
+
+    assert poll(lambda limit: asyncio.create_task(work_for_a_while(limit)), [1, 0]) == ["ok", "warning"]
+
+
+@on_postgres
+def test_the_client_of_a_view_may_ask_for_no_rows(store, handler, poll):
+    async def request(limit):
+        Context().run(view, limit)
+
+    view = convert_exception_to_response(partial(search, store, handler.shard))
+    assert set(poll(request)) == {"ok"}
+    assert ownership_of(handler.shard).commits == len(LIMITS)
 
 
 @pytest.mark.parametrize("sql, parameters, expected", [
