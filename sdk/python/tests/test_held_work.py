@@ -201,6 +201,15 @@ STUCK_PROGRAMS = {
             if await replies.get():
                 items.put_nowait(row)
     """,
+    "job that borrows a client and returns a status": """
+        async def send(row):
+            client = await replies.get()
+            return await short_request()
+        while not shard.stopping.is_set():
+            for row in fetch():
+                start(send, row)
+            await sleep(0.001)
+    """,
     "job that returns its reply": """
         async def send(row):
             await output.put(row)
@@ -339,6 +348,17 @@ HEALTHY_PROGRAMS = {
         while not shard.stopping.is_set():
             fetch()
             await result(start(next_item))
+            await sleep(1)
+    """,
+    "task: job that fetches the next batch": """
+        async def next_batch():
+            batch = [await replies.get()]
+            while not replies.empty():
+                batch.append(replies.get_nowait())
+            return batch
+        while not shard.stopping.is_set():
+            fetch()
+            await result(start(next_batch))
             await sleep(1)
     """,
     "own queue class": """

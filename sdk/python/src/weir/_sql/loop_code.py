@@ -102,10 +102,12 @@ class LoopCode:
     def queue_writes(self) -> dict[int, str]:
         return {rest[0].offset: _name_of(receiver) for receiver, rest in self._uses("put", "put_nowait")}
 
-    @cached_property
-    def returns_value(self) -> bool:
-        pairs = pairwise(self._function.instructions)
-        return any(step.opname == "RETURN_VALUE" and load.opname != "LOAD_CONST" for load, step in pairs)
+    def returns_result_of(self, line: int) -> bool:
+        """Reports whether the function returns in a line, or returns a variable that the line assigns."""
+        names = self.names_assigned_in({offset for offset in self.graph if self.lines[offset] == line})
+        loads = (load for load, step in pairwise(self._function.instructions) if step.opname == "RETURN_VALUE")
+        values = (load for load in loads if load.opname != "LOAD_CONST")
+        return any(self.lines[load.offset] == line or load.argval in names for load in values)
 
     def _has_no_key(self, arguments: list[dis.Instruction]) -> bool:
         constants = [self._function.code.co_consts[step.arg or 0] for step in arguments if step.opcode in dis.hasconst]

@@ -103,9 +103,9 @@ def other_queue_read_before(point: Point) -> int:
 
 
 def returns_queue_item(point: Point) -> bool:
-    """Reports whether a function may only fetch items for another job, so that it can wait with a timeout."""
+    """Reports whether a function may only fetch items for another job. One that awaits a reply also writes."""
     code = loop_code_of(point.function)
-    return not code.queue_writes and code.returns_value
+    return not code.queue_writes and code.returns_result_of(point.position[0])
 
 
 def can_repeat_without_item(point: Point) -> bool:
