@@ -4,7 +4,7 @@ import os
 import sys
 from collections.abc import Hashable, Iterator
 from functools import partial
-from itertools import filterfalse, islice
+from itertools import dropwhile, filterfalse, islice
 from types import CellType, FrameType, FunctionType, MethodType
 
 from weir._calls import in_call
@@ -19,7 +19,9 @@ _CALLERS = ("weir", "asgiref", "anyio", "django")
 
 def call_site() -> tuple[tuple[str, int], ...]:
     """Has two levels, because applications often open all transactions through a helper of their own."""
-    return tuple((frame.f_code.co_filename, frame.f_lineno) for frame in islice(own_frames(), 2))
+    # PyMySQL's guard sees a statement only inside that driver, whose frames are the same for every query.
+    frames = dropwhile(lambda frame: module_of(frame).startswith("pymysql."), own_frames())
+    return tuple((frame.f_code.co_filename, frame.f_lineno) for frame in islice(frames, 2))
 
 
 def describe_site(site: tuple[tuple[str, int], ...]) -> str:
