@@ -72,6 +72,38 @@ STUCK = {
         except OSError:
             await request()
     """,
+    "loop in an except clause": """
+        try:
+            await fail()
+        except OSError:
+            for part in parts:
+                await request()
+    """,
+    "retry in an except clause": """
+        try:
+            await fail()
+        except OSError:
+            while not await refuse():
+                await sleep(0.001)
+    """,
+    "clause that raises again": """
+        try:
+            await fail()
+        except OSError:
+            for part in parts:
+                await request()
+            raise
+    """,
+    "loop in a finally clause": """
+        try:
+            await short_request()
+        finally:
+            for part in parts:
+                await request()
+    """,
+    "comprehension": "[await request() for part in parts]",
+    "thread: generator in all": "all(request() for part in parts)",
+    "thread: generator in tuple": "tuple(request() for part in parts)",
     "pages": """
         while await request():
             pass
@@ -171,6 +203,14 @@ HEALTHY = {
         for part in parts:
             await sleep(0.001)
     """,
+    "many parts in an except clause": """
+        try:
+            await fail()
+        except OSError:
+            for part in parts:
+                shard.check()
+                await short_request()
+    """,
     "subscription": """
         while await replies.get():
             pass
@@ -218,6 +258,15 @@ STUCK_PROGRAMS = {
             for row in fetch():
                 start(send, row)
             await sleep(0.001)
+    """,
+    "alert after the loop has failed": """
+        try:
+            while not shard.stopping.is_set():
+                fetch()
+                await fail()
+                await sleep(1)
+        except OSError:
+            await request()
     """,
     "shared counter": """
         polls = 0
@@ -296,6 +345,21 @@ HEALTHY_PROGRAMS = {
         while not shard.stopping.is_set():
             await run()
             await sleep(5)
+    """,
+    "stream after a poll that has caught up": """
+        while fetch():
+            await sleep(0.001)
+        await request()
+    """,
+    "pause in steps after an error": """
+        while not shard.stopping.is_set():
+            try:
+                fetch()
+                await fail()
+            except OSError:
+                for part in parts:
+                    await sleep(0.001)
+            await sleep(1)
     """,
     "conditional read": """
         while not shard.stopping.is_set():

@@ -13,8 +13,12 @@ Position = tuple[int, ...]
 STANDARD_LIBRARY = "<standard library>"
 _INSTALLED = re.compile(r"-packages[/\\]([^/\\]+)")
 RETURNS = ("RETURN_VALUE", "RETURN_CONST")
-_RAISES = ("RAISE_VARARGS", "RERAISE")
+RAISES = ("RAISE_VARARGS", "RERAISE")
 _UNCONDITIONAL_JUMPS = ("JUMP_FORWARD", "JUMP_BACKWARD", "JUMP_BACKWARD_NO_INTERRUPT", "JUMP_ABSOLUTE")
+# `dis` lists these as jumps, but their target only names a handler (Python 3.10) or the loop that has ended (3.14).
+_NEVER_JUMP = ("SETUP_", "END_ASYNC_FOR")
+# Python 3.14 compiles calls such as `all(generator)` into loops, which pass each item straight to one of these.
+_INLINED_BUILTINS = ("TO_BOOL", "LIST_APPEND", "SET_ADD")
 
 
 class Function:
@@ -55,7 +59,7 @@ class Function:
     def can_reach(self, start: Position, goal: Position, without: Position) -> bool:
         """A `raise` on the way may lead anywhere."""
         reached = self._reachable(self.offsets_at(start), self.offsets_at(without))
-        return bool(reached & (self.offsets_at(goal) | self.offsets_of(_RAISES)))
+        return bool(reached & (self.offsets_at(goal) | self.offsets_of(RAISES)))
 
     def loops_back(self, start: Position, step: Position, without: Position) -> bool:
         """Considers only the loops that follow `without`. A `for` loop can share the position of that call."""
@@ -75,7 +79,7 @@ class Function:
         return step if test is None else self.position_of(self._operand_of(test))
 
     def raises_at(self, position: Position) -> bool:
-        return bool(self.offsets_at(position) & self.offsets_of(_RAISES))
+        return bool(self.offsets_at(position) & self.offsets_of(RAISES))
 
     def _can_return_without(self, step: Position) -> bool:
         """Every good row skips a `raise`, so the test before it stands for the step."""
@@ -121,9 +125,8 @@ class Function:
 
     @cached_property
     def graph(self) -> dict[int, list[int]]:
-        instructions = self.instructions
-        following = [instruction.offset for instruction in instructions[1:]] + [len(self.code.co_code)]
-        return {this.offset: _successors(this, offset) for this, offset in zip(instructions, following)}
+        pairs = zip(self.instructions, [*self.instructions[1:], None])
+        return {this.offset: _successors(this, following) for this, following in pairs}
 
 
 @lru_cache(maxsize=1024)
@@ -140,15 +143,19 @@ def reachable(graph: dict[int, list[int]], starts: Iterable[int], avoided: set[i
     return reached
 
 
-def _successors(instruction: dis.Instruction, following: int) -> list[int]:
-    """The loop inside an `await` is no branch, and neither is the jump with which Python 3.10 names a handler."""
+def _successors(instruction: dis.Instruction, following: dis.Instruction | None) -> list[int]:
+    """The loop inside an `await` is no branch, and neither is that of a built-in function."""
     name = instruction.opname
-    if name in RETURNS or name in _RAISES:
+    if name in RETURNS or name in RAISES:
         return []
     if name in _UNCONDITIONAL_JUMPS or name == "SEND":
         return [instruction.argval]
-    is_branch = instruction.opcode in dis.hasjrel + dis.hasjabs and not name.startswith("SETUP_")
-    return [following, instruction.argval] if is_branch else [following]
+    if following is None:
+        return []
+    if name == "FOR_ITER" and following.opname in _INLINED_BUILTINS:
+        return [instruction.argval]
+    is_branch = instruction.opcode in dis.hasjrel + dis.hasjabs and not name.startswith(_NEVER_JUMP)
+    return [following.offset, instruction.argval] if is_branch else [following.offset]
 
 
 def _positions_in(code: CodeType) -> list[Position]:

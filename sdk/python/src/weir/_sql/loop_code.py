@@ -12,6 +12,8 @@ from weir._sql.control_flow import RETURNS, Function, reachable
 
 Graph = dict[int, list[int]]
 
+_CONSTANT_LOADS = ("LOAD_CONST", "LOAD_SMALL_INT", "LOAD_COMMON_CONSTANT")
+
 
 class QueueRead(NamedTuple):
     queue: str  # the name of a variable or an attribute
@@ -23,6 +25,7 @@ class LoopCode:
 
     def __init__(self, function: Function) -> None:
         self._function = function
+        self._steps = [step for step in function.instructions if step.opname != "EXTENDED_ARG"]
         self.lines = {offset: function.position_of(offset)[0] for offset in function.graph}
         self.graph = self._with_exceptions_at(function.offsets_of(("GET_ANEXT",)))  # which end an `async for`
 
@@ -49,15 +52,19 @@ class LoopCode:
         return names
 
     @cached_property
+    def for_loops(self) -> dict[int, int]:
+        """Maps the head of each `for` loop or comprehension to the instruction before it, which runs only on entry."""
+        return {
+            head.offset: entry.offset for entry, head in pairwise(self._steps)
+            if head.opname == "FOR_ITER" and len(self.graph[head.offset]) > 1
+        }
+
+    @cached_property
     def loops_over_rows(self) -> set[int]:
         """Returns the heads of the `for` loops, unless they use `itertools.count` or only an exception repeats them."""
         counts = self.lines_of(self.uses_of("count")) - self.lines_of(self.uses_of("range"))
-        heads = (head for head in self._function.offsets_of(("FOR_ITER",)) if self.lines[head] not in counts)
-        return {head for head in heads if cycle_through(self.graph, [head], self.entry_of(head))}
-
-    def entry_of(self, head: int) -> set[int]:
-        """Returns the instruction that creates the iterator of a `for` loop. A prefix may lie between the two."""
-        return self._function.offsets_of(("GET_ITER",)) & {head - 2, head - 4}
+        heads = (head for head in self.for_loops if self.lines[head] not in counts)
+        return {head for head in heads if cycle_through(self.graph, [head], {self.for_loops[head]})}
 
     def uses_of(self, name: str) -> set[int]:
         return {rest[0].offset for _, rest in self._uses(name)}
@@ -106,7 +113,7 @@ class LoopCode:
         """Reports whether the function returns in a line, or returns a variable that the line assigns."""
         names = self.names_assigned_in({offset for offset in self.graph if self.lines[offset] == line})
         loads = (load for load, step in pairwise(self._function.instructions) if step.opname == "RETURN_VALUE")
-        values = (load for load in loads if load.opname != "LOAD_CONST")
+        values = (load for load in loads if load.opname not in _CONSTANT_LOADS)
         return any(self.lines[load.offset] == line or load.argval in names for load in values)
 
     def _has_no_key(self, arguments: list[dis.Instruction]) -> bool:
@@ -115,7 +122,7 @@ class LoopCode:
 
     def _uses(self, *names: str) -> Iterator[tuple[dis.Instruction, list[dis.Instruction]]]:
         """Yields the instruction before each use of a name, and those from there to the end of its line."""
-        steps = [step for step in self._function.instructions if step.opname != "EXTENDED_ARG"]
+        steps = self._steps
         lines = [self.lines[step.offset] for step in steps]
         for start, step in enumerate(steps):
             if step.opcode in dis.hasname and step.argval in names:
@@ -133,7 +140,11 @@ class LoopCode:
 
 
 def cycle_through(graph: Graph, starts: Iterable[int], avoided: set[int]) -> set[int]:
-    """Returns the instructions of the outermost loop around one of `starts` that runs without `avoided`."""
+    """Returns the instructions of the outermost loop around one of `starts` that runs without `avoided`.
+
+    The earliest start decides, because a `finally` clause is compiled twice, and the later copy ends with an exception.
+    """
+    starts = sorted(starts)
     predecessors: Graph = {}
     for offset, targets in graph.items():
         for target in targets:

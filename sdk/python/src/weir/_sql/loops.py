@@ -3,7 +3,7 @@
 from functools import lru_cache
 from typing import NamedTuple
 
-from weir._sql.control_flow import RETURNS, reachable
+from weir._sql.control_flow import RAISES, RETURNS, reachable
 from weir._sql.loop_code import QueueRead, cycle_through, loop_code_of
 from weir._sql.paths import Path, Point, after_common_calls, order
 
@@ -39,7 +39,9 @@ def poll_before(path: Path, block: Path) -> Poll | None:
         return None
     theirs, ours = after_common_calls(block, path)
     callers = path[:len(path) - len(ours)]
-    shares_sleeping_loop = _sleeps_around(theirs[0]) & _loop_with_errors_at(ours[0])
+    shares_sleeping_loop = _sleeps_around(theirs[0])
+    if not _follows_error(ours[0]):  # a poller can also hang in an `except` clause that would end its loop
+        shares_sleeping_loop &= _loop_with_errors_at(ours[0])
     if not shares_sleeping_loop and not any(map(_sleeps_around, callers)):
         return None
     if is_in_loop(theirs[0]):
@@ -53,7 +55,7 @@ def poll_before(path: Path, block: Path) -> Poll | None:
 def inner_loop_at(point: Point, after_line: int) -> InnerLoop | None:
     code = loop_code_of(point.function)
     loop = _loop_after(point, after_line)
-    ends = point.function.offsets_of(RETURNS) | _loop_with_errors_at(point)
+    ends = _ends_after(point) | _loop_with_errors_at(point)
     if not _after_exits(point, loop, code.stop_tests) & ends:
         return None
     is_retry = bool(loop & code.sleeps) or not code.repeats_without_error(loop)
@@ -74,7 +76,7 @@ def is_in_endless_loop(point: Point) -> bool:
     """Reports whether only an exception or a stop ends the loop."""
     loop = _loop_at(point)
     following = _after_exits(point, loop, loop_code_of(point.function).stop_tests)
-    return bool(loop) and not following & point.function.offsets_of(RETURNS)
+    return bool(loop) and not following & _ends_after(point)
 
 
 def queue_read_before(point: Point) -> int:
@@ -131,7 +133,7 @@ def sleeps(point: Point) -> bool:
 
 
 def is_iterating(point: Point, offset: int) -> bool:
-    return offset in point.function.offsets_of(("FOR_ITER",))
+    return offset in loop_code_of(point.function).for_loops
 
 
 def _reads_at(point: Point) -> list[QueueRead]:
@@ -143,20 +145,31 @@ def _sleeps_around(point: Point) -> set[int]:
     return _loop_at(point) & loop_code_of(point.function).sleeps
 
 
+@lru_cache(maxsize=1024)
+def _follows_error(point: Point) -> bool:
+    without_error = reachable(loop_code_of(point.function).graph, [0], set())
+    return without_error.isdisjoint(point.function.offsets_at(point.position))
+
+
+def _ends_after(point: Point) -> set[int]:
+    """A loop that cleans up after an error has done its work even if the function then raises that error again."""
+    return point.function.offsets_of(RETURNS + RAISES if _follows_error(point) else RETURNS)
+
+
 def _after_exits(point: Point, loop: set[int], ignored_tests: set[int]) -> set[int]:
-    """An exit from an `except` clause does not count, because it is no success."""
+    """An exit from an `except` clause does not count, because it is no success, unless the loop is in that clause."""
     graph = loop_code_of(point.function).graph
-    tests = (loop & reachable(graph, [0], set())) - ignored_tests
+    tests = (loop & reachable(graph, [0, min(loop, default=0)], set())) - ignored_tests
     return reachable(graph, (target for offset in tests for target in graph[offset]), loop)
 
 
 @lru_cache(maxsize=1024)
 def _is_in_for_body(point: Point, after_line: int = 0) -> bool:
-    """Only the body returns to the head of the loop without the instruction that creates the iterator."""
+    """Only the body returns to the head of the loop without entering the loop anew."""
     code = loop_code_of(point.function)
     offsets = point.function.offsets_at(point.position)
     heads = (head for head in code.loops_over_rows if after_line <= code.lines[head] < point.position[0])
-    return any(head in cycle_through(code.graph_with_errors, offsets, code.entry_of(head)) for head in heads)
+    return any(head in cycle_through(code.graph_with_errors, offsets, {code.for_loops[head]}) for head in heads)
 
 
 def _loop_after(point: Point, line: int) -> set[int]:
