@@ -351,6 +351,17 @@ HEALTHY_PROGRAMS = {
             await sleep(0.001)
         await request()
     """,
+    "stream after a poll that an exception has ended": """
+        try:
+            while True:
+                fetch()
+                await fail()
+                await sleep(1)
+        except OSError:
+            pass
+        while not shard.stopping.is_set():
+            await request()
+    """,
     "pause in steps after an error": """
         while not shard.stopping.is_set():
             try:

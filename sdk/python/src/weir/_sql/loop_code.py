@@ -53,7 +53,10 @@ class LoopCode:
 
     @cached_property
     def for_loops(self) -> dict[int, int]:
-        """Maps the head of each `for` loop or comprehension to the instruction before it, which runs only on entry."""
+        """Maps the head of each `for` loop or comprehension to the instruction before it, which runs only on entry.
+
+        The graph gives the loop of a built-in function such as `all` one successor, which leaves that loop out.
+        """
         return {
             head.offset: entry.offset for entry, head in pairwise(self._steps)
             if head.opname == "FOR_ITER" and len(self.graph[head.offset]) > 1

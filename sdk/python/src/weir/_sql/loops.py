@@ -40,7 +40,9 @@ def poll_before(path: Path, block: Path) -> Poll | None:
     theirs, ours = after_common_calls(block, path)
     callers = path[:len(path) - len(ours)]
     shares_sleeping_loop = _sleeps_around(theirs[0])
-    if not _follows_error(ours[0]):  # a poller can also hang in an `except` clause that would end its loop
+    # A poller can hang while it cleans up after the error that has ended its loop. An endless loop there is new work.
+    is_cleanup = _follows_error(ours[0]) and not any(map(is_in_endless_loop, ours))
+    if not is_cleanup:
         shares_sleeping_loop &= _loop_with_errors_at(ours[0])
     if not shares_sleeping_loop and not any(map(_sleeps_around, callers)):
         return None
@@ -147,6 +149,7 @@ def _sleeps_around(point: Point) -> set[int]:
 
 @lru_cache(maxsize=1024)
 def _follows_error(point: Point) -> bool:
+    """Reports whether only an exception leads to a call."""
     without_error = reachable(loop_code_of(point.function).graph, [0], set())
     return without_error.isdisjoint(point.function.offsets_at(point.position))
 
