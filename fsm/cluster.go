@@ -15,12 +15,14 @@ const (
 	// Level5 adds warm-ups, resizing and a limit of shards per worker, records the crashes of workers and how long shards have run, and identifies tables by
 	// their ids at the source.
 	Level5 = 5
-	// Level6 is not released yet. It records which workers give receipts for routed requests, and which may continue in failsafe mode.
+	// Level6 records the losses of workers, which workers give receipts for routed requests, and which may continue in failsafe mode.
 	// A failed warm-up ends its operator, and a resize can replace shards that do not run. A group can be protected from removal, and a
 	// drain does not keep an ended worker from being evicted.
 	Level6 = 6
-	// HighestLevel is the highest level that this version understands. Release 0.4.0 froze level 5: changes to Apply go into level 6.
-	HighestLevel = Level6
+	// Level7 is not released yet, and so far has the rules of level 6.
+	Level7 = 7
+	// HighestLevel is the highest level that this version understands. Release 0.5.0 froze level 6: changes to Apply go into level 7.
+	HighestLevel = Level7
 )
 
 // atLevel reports whether the rules of a feature level are in force.
