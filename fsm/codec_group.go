@@ -124,16 +124,33 @@ func (t *shardTail) code(c *wire.Coder) {
 
 // tableTail5 holds the fields that level 5 appends to a table's row.
 type tableTail5 struct {
-	crashes  ShardCrashes
-	descent  Descent
-	identity Identity
+	crashes ShardCrashes
+	descent Descent
+	rest    tableIdentityTail
 }
 
 func (t *tableTail5) code(c *wire.Coder) {
 	t.crashes.code(c)
 	wire.Uint32(c, &t.descent.Count)
 	wire.Str(c, &t.descent.Predecessors)
-	wire.Trailing(c, &t.identity, (*Identity).code)
+	wire.Trailing(c, &t.rest, (*tableIdentityTail).code)
+}
+
+// tableIdentityTail holds the last fields of level 5, and the one that level 7 appends.
+type tableIdentityTail struct {
+	identity Identity
+	cursors  Cursors
+}
+
+func (t *tableIdentityTail) code(c *wire.Coder) {
+	wire.Uint32(c, &t.identity.ID)
+	c.Bool(&t.identity.Named)
+	c.Bool(&t.identity.Displaced)
+	hasCursors := func() bool { return t.cursors != "" }
+	wire.TrailingFields(c, func() bool { return t.identity.Stamp != Stamp{} || hasCursors() }, func() {
+		t.identity.Stamp.code(c)
+		wire.TrailingFields(c, hasCursors, func() { wire.Str(c, &t.cursors) })
+	})
 }
 
 func (s *ShardCrashes) code(c *wire.Coder) {

@@ -86,12 +86,13 @@ func (t *Table) code(c *wire.Coder) {
 	c.Bool(&t.Trigger)
 	c.Bool(&t.Dropping)
 	c.Uint64(&t.CreatedAt)
-	shard := shardTail{t.Parked, tableTail5{t.Crashes, t.Descent, t.Identity}}
+	shard := shardTail{t.Parked, tableTail5{t.Crashes, t.Descent, tableIdentityTail{t.Identity, t.Cursors}}}
 	tail := tableTail{t.Start, tableTailRest{t.Origin, tableTailLast{t.Difference, shard}}}
 	wire.Trailing(c, &tail, (*tableTail).code)
 	t.Start, t.Origin = tail.start, tail.rest.origin
 	t.Difference, shard = tail.rest.last.difference, tail.rest.last.shard
-	t.Parked, t.Crashes, t.Descent, t.Identity = shard.parked, shard.rest.crashes, shard.rest.descent, shard.rest.identity
+	t.Parked, t.Crashes, t.Descent = shard.parked, shard.rest.crashes, shard.rest.descent
+	t.Identity, t.Cursors = shard.rest.rest.identity, shard.rest.rest.cursors
 }
 
 func (d *Dispatcher) code(c *wire.Coder) {

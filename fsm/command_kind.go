@@ -63,6 +63,7 @@ const (
 	KindResizeGroup
 	KindReshard
 	KindHandOver
+	KindRecordCursors
 
 	kindLimit = iota + 1 // one past the last kind
 )
@@ -138,6 +139,7 @@ func (k CommandKind) info() kindInfo {
 		KindResizeGroup:          {"resize-group", func() Command { return &ResizeGroup{} }},
 		KindReshard:              {"reshard", func() Command { return &Reshard{} }},
 		KindHandOver:             {"hand-over", func() Command { return &HandOver{} }},
+		KindRecordCursors:        {"record-cursors", func() Command { return &RecordCursors{} }},
 	}[k]
 }
 

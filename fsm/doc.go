@@ -51,6 +51,7 @@
 //	warm_up_failures.go            the records of failed warm-ups
 //	shard_keys.go                  the keys that a shard owns
 //	reshard.go, resize.go          splitting and merging shards; the count that a group is to reach
+//	cursors.go                     the cursors that a shard has used
 //	worker_losses.go               the workers that were lost, and their shards
 //	level5_shard_crashes.go        for replay: the crashes in which a shard was lost
 //	level5_worker_crashes.go       for replay: the crashes of young workers

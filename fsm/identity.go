@@ -49,13 +49,6 @@ type Catalog struct {
 	RepairedAt Position
 }
 
-func (i *Identity) code(c *wire.Coder) {
-	wire.Uint32(c, &i.ID)
-	c.Bool(&i.Named)
-	c.Bool(&i.Displaced)
-	wire.Trailing(c, &i.Stamp, (*Stamp).code)
-}
-
 func (s *Stamp) code(c *wire.Coder) {
 	wire.Uint32(c, &s.File)
 	wire.Uint32(c, &s.ReplicaFile)

@@ -57,6 +57,7 @@ type Work struct {
 	Group, Shard string
 	ShardCount   uint32
 	Predecessors Predecessors
+	Cursors      Cursors
 }
 
 // Orders yields the incarnation's pending orders by dispatcher id: a start for each placement in Starting and a stop for
@@ -102,7 +103,7 @@ func (d *data) workOf(row Dispatcher) Work {
 func shardWork(group *Changefeed, shard *Table) Work {
 	return Work{
 		Group: group.Name, Shard: shard.Name, ShardCount: group.KeysOf(shard).Count, Predecessors: shard.Descent.Predecessors,
-		ChangefeedID: group.ID, Run: group.Run, TableID: shard.ID,
+		ChangefeedID: group.ID, Run: group.Run, TableID: shard.ID, Cursors: shard.Cursors,
 	}
 }
 

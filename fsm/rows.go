@@ -150,6 +150,8 @@ type Table struct {
 	Crashes    ShardCrashes
 	Identity   Identity
 	Descent    Descent
+	// Cursors is empty below level 7.
+	Cursors Cursors
 }
 
 // Phase is the state of a dispatcher's placement.

@@ -375,7 +375,9 @@ type Progress struct {
 	// As in TableCopy.
 	StaleSinceUnixMs int64 `protobuf:"varint,17,opt,name=stale_since_unix_ms,json=staleSinceUnixMs,proto3" json:"stale_since_unix_ms,omitempty"`
 	// Optional. The parts of stall_detail.
-	Stall         *ErrorParts `protobuf:"bytes,18,opt,name=stall,proto3" json:"stall,omitempty"`
+	Stall *ErrorParts `protobuf:"bytes,18,opt,name=stall,proto3" json:"stall,omitempty"`
+	// The cursors that a shard has opened and that its Work.cursors lacks, in the same form. They are recorded from feature level 7 on.
+	Cursors       string `protobuf:"bytes,19,opt,name=cursors,proto3" json:"cursors,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -534,6 +536,13 @@ func (x *Progress) GetStall() *ErrorParts {
 		return x.Stall
 	}
 	return nil
+}
+
+func (x *Progress) GetCursors() string {
+	if x != nil {
+		return x.Cursors
+	}
+	return ""
 }
 
 // PlacementRecord is an ended placement in a dispatcher's ownership history.
@@ -1141,7 +1150,7 @@ const file_weir_v1_dispatchers_proto_rawDesc = "" +
 	"\roperator_text\x18\x18 \x01(\tR\foperatorText\x12\x1f\n" +
 	"\vpinned_node\x18\x19 \x01(\tR\n" +
 	"pinnedNode\x12\x14\n" +
-	"\x05shard\x18\x1a \x01(\bR\x05shard\"\xc9\x04\n" +
+	"\x05shard\x18\x1a \x01(\bR\x05shard\"\xe3\x04\n" +
 	"\bProgress\x12\x1e\n" +
 	"\n" +
 	"dispatcher\x18\x01 \x01(\x04R\n" +
@@ -1168,7 +1177,8 @@ const file_weir_v1_dispatchers_proto_rawDesc = "" +
 	"\vskip_detail\x18\x10 \x01(\tR\n" +
 	"skipDetail\x12-\n" +
 	"\x13stale_since_unix_ms\x18\x11 \x01(\x03R\x10staleSinceUnixMs\x12)\n" +
-	"\x05stall\x18\x12 \x01(\v2\x13.weir.v1.ErrorPartsR\x05stall\"\xb4\x03\n" +
+	"\x05stall\x18\x12 \x01(\v2\x13.weir.v1.ErrorPartsR\x05stall\x12\x18\n" +
+	"\acursors\x18\x13 \x01(\tR\acursors\"\xb4\x03\n" +
 	"\x0fPlacementRecord\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x12\n" +

@@ -542,6 +542,7 @@ type Shard struct {
 	// As in Owner and Work.
 	Count         uint32 `protobuf:"varint,17,opt,name=count,proto3" json:"count,omitempty"`
 	Predecessors  string `protobuf:"bytes,18,opt,name=predecessors,proto3" json:"predecessors,omitempty"`
+	Cursors       string `protobuf:"bytes,19,opt,name=cursors,proto3" json:"cursors,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -698,6 +699,13 @@ func (x *Shard) GetCount() uint32 {
 func (x *Shard) GetPredecessors() string {
 	if x != nil {
 		return x.Predecessors
+	}
+	return ""
+}
+
+func (x *Shard) GetCursors() string {
+	if x != nil {
+		return x.Cursors
 	}
 	return ""
 }
@@ -2406,7 +2414,7 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\aVacancy\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12)\n" +
 	"\x10stopping_address\x18\x02 \x01(\tR\x0fstoppingAddress\x12\x18\n" +
-	"\amerging\x18\x03 \x01(\bR\amerging\"\xfb\x03\n" +
+	"\amerging\x18\x03 \x01(\bR\amerging\"\x95\x04\n" +
 	"\x05Shard\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
@@ -2429,7 +2437,8 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\vpinned_node\x18\x10 \x01(\tR\n" +
 	"pinnedNode\x12\x14\n" +
 	"\x05count\x18\x11 \x01(\rR\x05count\x12\"\n" +
-	"\fpredecessors\x18\x12 \x01(\tR\fpredecessors\"\x8e\x02\n" +
+	"\fpredecessors\x18\x12 \x01(\tR\fpredecessors\x12\x18\n" +
+	"\acursors\x18\x13 \x01(\tR\acursors\"\x8e\x02\n" +
 	"\x12CreateGroupRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +

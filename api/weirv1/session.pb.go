@@ -2203,7 +2203,9 @@ type Work struct {
 	SourceId uint32 `protobuf:"varint,20,opt,name=source_id,json=sourceId,proto3" json:"source_id,omitempty"`
 	// The shards that had these keys before the split or merge that created this one, as words of the form NAME/COUNT. The word
 	// */COUNT stands for every shard of that count that shares keys with this one.
-	Predecessors  string `protobuf:"bytes,21,opt,name=predecessors,proto3" json:"predecessors,omitempty"`
+	Predecessors string `protobuf:"bytes,21,opt,name=predecessors,proto3" json:"predecessors,omitempty"`
+	// The cursors that the shard or its predecessors have used, as up to 16 words of the form NAME=ORIGIN. See docs/reference/sql-cursor.md.
+	Cursors       string `protobuf:"bytes,22,opt,name=cursors,proto3" json:"cursors,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2381,6 +2383,13 @@ func (x *Work) GetSourceId() uint32 {
 func (x *Work) GetPredecessors() string {
 	if x != nil {
 		return x.Predecessors
+	}
+	return ""
+}
+
+func (x *Work) GetCursors() string {
+	if x != nil {
+		return x.Cursors
 	}
 	return ""
 }
@@ -3538,7 +3547,7 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"elapsed_ns\x18\x04 \x01(\x04R\telapsedNs\x12!\n" +
 	"\fhanding_over\x18\x05 \x01(\bR\vhandingOver\x12*\n" +
 	"\x11next_heartbeat_ms\x18\x06 \x01(\rR\x0fnextHeartbeatMs\x12!\n" +
-	"\fmembers_hash\x18\a \x01(\x06R\vmembersHash\"\xa4\x05\n" +
+	"\fmembers_hash\x18\a \x01(\x06R\vmembersHash\"\xbe\x05\n" +
 	"\x04Work\x12\x1e\n" +
 	"\n" +
 	"changefeed\x18\x01 \x01(\tR\n" +
@@ -3565,7 +3574,8 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\vshard_count\x18\x13 \x01(\rR\n" +
 	"shardCount\x12\x1b\n" +
 	"\tsource_id\x18\x14 \x01(\rR\bsourceId\x12\"\n" +
-	"\fpredecessors\x18\x15 \x01(\tR\fpredecessors\"\xa4\x01\n" +
+	"\fpredecessors\x18\x15 \x01(\tR\fpredecessors\x12\x18\n" +
+	"\acursors\x18\x16 \x01(\tR\acursors\"\xa4\x01\n" +
 	"\x05Order\x12&\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x12.weir.v1.OrderKindR\x04kind\x12\x1e\n" +
 	"\n" +

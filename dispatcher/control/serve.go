@@ -120,6 +120,7 @@ func (r *leaderTerm) heartbeat(k *nodeSession, hb *session.Heartbeat) {
 	// between, and find a reachable node that has reported no stall.
 	k.peer.recordProgress(view, hb.Progress, at)
 	r.health.countTroubles(hb.Progress)
+	r.cursors.add(view, k.inc, hb.Progress)
 	if hb.Leaving && node.Group != "" {
 		r.followHandover(k.peer, view, &node, at)
 	}

@@ -33,6 +33,7 @@ type leaderTerm struct {
 	health        healthResults
 	demands       demands
 	outliers      outliers
+	cursors       reportedCursors
 	watchdog      watchdog
 	checks        *checkResults
 	logTime       logTime
@@ -75,6 +76,7 @@ func newLeaderTerm(cfg *Config, n *counters, declared *declarations, term uint64
 		checks: newCheckResults(), declarations: declared, logTime: logTime{began: now},
 		listening:     listening{timing: cfg.Timing, observed: now, resumed: now},
 		arrivals:      newArrivals(),
+		cursors:       reportedCursors{pending: make(map[fsm.DispatcherID]fsm.Cursors)},
 		previousBegin: n.lastBegin.Swap(cfg.Viewer.View().Meta().BeganAt),
 	}, nil
 }
@@ -114,6 +116,7 @@ func (r *leaderTerm) loops() []func(context.Context) error {
 		r.watchdog.watch("drain", r.drainLoop),
 		r.watchdog.watch("worker removal", r.workerRemovalLoop),
 		r.watchdog.watch("straggler", r.stragglerLoop),
+		r.watchdog.watch("cursor", r.cursorLoop),
 		r.watchdog.watch("health", r.monitorHealth),
 	}
 	if r.cfg.Confirm != nil {

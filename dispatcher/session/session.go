@@ -110,6 +110,8 @@ type Progress struct {
 	SkipReason, SkipDetail string
 	// StaleSinceMS is the Unix time in milliseconds of the old rows that readers see during a new copy, or 0.
 	StaleSinceMS int64
+	// Cursors has those that a shard has opened, and that its start order has not listed.
+	Cursors fsm.Cursors
 }
 
 // Stalled reports whether something blocks the dispatcher.

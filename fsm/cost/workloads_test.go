@@ -367,6 +367,11 @@ func groupWorkloads() []workload {
 			row, _ := w.state.Dispatcher(1)
 			return &fsm.HandOver{Op: row.Slot}
 		}},
+		{"record-cursors", most, onPlaced(func(n int) fsm.Command {
+			return &fsm.RecordCursors{Shards: times(n, func(i int) fsm.ShardCursors {
+				return fsm.ShardCursors{Dispatcher: fsm.DispatcherID(i + 1), Cursors: "mysql.c=1"}
+			})}
+		})},
 		{"update-group", 0, onPlaced(func(int) fsm.Command { return &fsm.UpdateGroup{Name: "g"} })},
 		{"pause-group", manyRows, onPlaced(func(int) fsm.Command { return &fsm.PauseGroup{Name: "g"} })},
 		{"resume-shards", most, onPlaced(func(n int) fsm.Command { return &fsm.ResumeGroup{Name: "g", Shards: names("s", n)} })},

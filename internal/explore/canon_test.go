@@ -57,6 +57,7 @@ func TestEveryFieldOfEveryRowIsDecidedOn(t *testing.T) {
 			"Start": taken, "Origin": shown, "Parked": taken, "Crashes": backoff, "Descent": taken,
 			"Difference": constant, // no world verifies its sink
 			"Identity":   constant, // no world has a source with ids
+			"Cursors":    constant, // no world reports any
 		}},
 		{fsm.Dispatcher{}, map[string]string{
 			"ID": number, "Table": taken, "Span": taken, "Position": taken, "Phase": taken, "HasRun": taken, "Waits": taken,

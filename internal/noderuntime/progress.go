@@ -115,9 +115,10 @@ func (inc *Incarnation) progressCandidates() iter.Seq2[session.Pair, *Placement]
 }
 
 // hasNews reports whether a shard's progress may differ from what the leader knows. A leader keeps a stall across sessions, and the
-// heartbeat that ended the stall may have been lost, so a shard that has ever reported one always has news.
+// heartbeat that ended the stall may have been lost, so a shard that has ever reported one always has news. Nothing
+// acknowledges cursors, so they always count too.
 func (p *Placement) hasNews(now session.Progress) bool {
-	return now.Rows != p.sent.Rows || now.Idle != p.sent.Idle || now.StallReason != "" || p.sentStall
+	return now.Rows != p.sent.Rows || now.Idle != p.sent.Idle || now.StallReason != "" || p.sentStall || now.Cursors != ""
 }
 
 // runningSets returns the hash and the minimum position of each changefeed's running set. A placement whose runner has returned

@@ -25,7 +25,7 @@ func describeCommand(p *fsm.Proposal, f *fsm.Facts, previousMS int64) routedEven
 	case *fsm.AdmitOperator, *fsm.AdmitMany, *fsm.Reshard, *fsm.HandOver, *fsm.ReportPlacements, *fsm.ReportBarrier:
 		return routedEvent{} // see outcomes.go
 	case *fsm.Tick, *fsm.AdvanceCheckpoint, *fsm.AnnounceServer, *fsm.ReserveChangefeed, *fsm.AdvanceCleanup, *fsm.RecordVerdict,
-		*fsm.RecordComparison, *fsm.RecordStamps:
+		*fsm.RecordComparison, *fsm.RecordStamps, *fsm.RecordCursors:
 		return routedEvent{} // routine, or one step of a request
 	case *fsm.ReconcileTables:
 		return routedEvent{describeReconciliation(c, f), requestLane}

@@ -39,7 +39,7 @@ func FromProgress(p session.Progress) *weirv1.Progress {
 		Rows: p.Rows, Idle: p.Idle, Copying: p.Copying, StallReason: p.StallReason, StallDetail: p.StallDetail,
 		StateAgeMs: p.StateAgeMS, SplitKey: []byte(p.SplitKey),
 		CopiedRows: p.CopiedRows, CopyTotal: p.CopyTotal, CopyEtaMs: p.CopyETAMS, SkipReason: p.SkipReason, SkipDetail: p.SkipDetail,
-		StaleSinceUnixMs: p.StaleSinceMS, Stall: FromParts(p.Stall),
+		StaleSinceUnixMs: p.StaleSinceMS, Stall: FromParts(p.Stall), Cursors: string(p.Cursors),
 	}
 }
 
@@ -50,7 +50,7 @@ func toProgress(p *weirv1.Progress) (session.Progress, error) {
 		Rows: p.GetRows(), Idle: p.GetIdle(), Copying: p.GetCopying(), StallReason: p.GetStallReason(),
 		StallDetail: p.GetStallDetail(), StateAgeMS: p.GetStateAgeMs(), SplitKey: string(p.GetSplitKey()),
 		CopiedRows: p.GetCopiedRows(), CopyTotal: p.GetCopyTotal(), CopyETAMS: p.GetCopyEtaMs(), StaleSinceMS: p.GetStaleSinceUnixMs(),
-		SkipReason: p.GetSkipReason(), SkipDetail: p.GetSkipDetail(), Stall: ToParts(p.GetStall()),
+		SkipReason: p.GetSkipReason(), SkipDetail: p.GetSkipDetail(), Stall: ToParts(p.GetStall()), Cursors: fsm.Cursors(p.GetCursors()),
 	}, err
 }
 

@@ -41,7 +41,7 @@ func Shard(view *fsm.View, t fsm.Table, d fsm.Dispatcher) *weirv1.Shard {
 	shard := &weirv1.Shard{
 		Name: t.Name, Dispatcher: uint64(d.ID), Phase: weirv1.Phase(d.Phase), Node: string(node.Name), Token: uint64(d.Epoch),
 		Failures: d.Failures, Parked: t.IsParked(), PinnedNode: string(pinned), Count: countOf(view, &t),
-		Predecessors: string(t.Descent.Predecessors),
+		Predecessors: string(t.Descent.Predecessors), Cursors: string(t.Cursors),
 	}
 	SetProblem(shard, reason, detail)
 	return shard

@@ -100,6 +100,7 @@ type Shard struct {
 	PinnedNode   string `json:"pinned_node,omitempty"`
 	Count        uint32 `json:"count,omitempty"`
 	Predecessors string `json:"predecessors,omitempty"`
+	Cursors      string `json:"cursors,omitempty"`
 }
 
 // ShardRow converts an API shard.
@@ -109,7 +110,7 @@ func ShardRow(s *weirv1.Shard) Shard {
 		Load: s.GetLoad(), Failures: s.GetFailures(), Parked: s.GetParked(), Reason: s.GetReason(), Detail: s.GetDetail(),
 		Working: s.GetWorking(), Error: s.GetError(), Output: s.GetOutput(), PinnedNode: s.GetPinnedNode(),
 		Since: EventTime(s.GetSinceUnixMs()), NextAttempt: EventTime(s.GetNextAttemptUnixMs()), Count: s.GetCount(),
-		Predecessors: s.GetPredecessors(),
+		Predecessors: s.GetPredecessors(), Cursors: s.GetCursors(),
 	}
 }
 

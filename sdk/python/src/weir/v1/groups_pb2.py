@@ -17,7 +17,7 @@ from weir.v1 import dispatchers_pb2 as weir_dot_v1_dot_dispatchers__pb2
 from weir.v1 import overview_pb2 as weir_dot_v1_dot_overview__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x14weir/v1/groups.proto\x12\x07weir.v1\x1a\x19weir/v1/changefeeds.proto\x1a\x14weir/v1/common.proto\x1a\x19weir/v1/dispatchers.proto\x1a\x16weir/v1/overview.proto\"\x8e\x03\n\x05Group\x12\n\n\x02id\x18\x01 \x01(\x04\x12\x0c\n\x04name\x18\x02 \x01(\t\x12$\n\x06status\x18\x03 \x01(\x0e\x32\x14.weir.v1.GroupStatus\x12\r\n\x05\x63ount\x18\x04 \x01(\r\x12*\n\tplacement\x18\x05 \x01(\x0b\x32\x17.weir.v1.PlacementRules\x12\x12\n\ncreated_at\x18\x06 \x01(\x04\x12\x0e\n\x06shards\x18\x07 \x01(\r\x12\x0f\n\x07running\x18\x08 \x01(\r\x12\x0e\n\x06parked\x18\t \x01(\r\x12\x0f\n\x07workers\x18\n \x01(\r\x12\x0e\n\x06health\x18\x0b \x01(\t\x12\"\n\x08\x63oncerns\x18\x0c \x03(\x0b\x32\x10.weir.v1.Concern\x12\x1d\n\x15max_shards_per_worker\x18\r \x01(\r\x12\x0f\n\x07resized\x18\x0e \x01(\x08\x12\x13\n\x0bresize_left\x18\x0f \x01(\r\x12(\n\x0b\x61uto_resize\x18\x10 \x01(\x0b\x32\x13.weir.v1.AutoResize\x12\x11\n\tprotected\x18\x11 \x01(\x08\"Z\n\nAutoResize\x12\x11\n\tmin_count\x18\x01 \x01(\r\x12\x11\n\tmax_count\x18\x02 \x01(\r\x12\x12\n\nsplit_load\x18\x03 \x01(\r\x12\x12\n\nmerge_load\x18\x04 \x01(\r\"\x9c\x01\n\x05Owner\x12\r\n\x05shard\x18\x01 \x01(\t\x12\x0c\n\x04node\x18\x02 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x03 \x01(\t\x12\r\n\x05token\x18\x04 \x01(\x04\x12\x12\n\ndispatcher\x18\x05 \x01(\x04\x12\r\n\x05\x63ount\x18\x06 \x01(\r\x12\x10\n\x08receipts\x18\x07 \x01(\x08\x12!\n\x07vacancy\x18\x08 \x01(\x0b\x32\x10.weir.v1.Vacancy\"D\n\x07Vacancy\x12\x0e\n\x06reason\x18\x01 \x01(\t\x12\x18\n\x10stopping_address\x18\x02 \x01(\t\x12\x0f\n\x07merging\x18\x03 \x01(\x08\"\xd4\x02\n\x05Shard\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x12\n\ndispatcher\x18\x02 \x01(\x04\x12\x1d\n\x05phase\x18\x03 \x01(\x0e\x32\x0e.weir.v1.Phase\x12\x0c\n\x04node\x18\x04 \x01(\t\x12\r\n\x05token\x18\x05 \x01(\x04\x12\x10\n\x08\x66\x61ilures\x18\x06 \x01(\r\x12\x0e\n\x06parked\x18\x07 \x01(\x08\x12\x0e\n\x06reason\x18\x08 \x01(\t\x12\x0e\n\x06\x64\x65tail\x18\t \x01(\t\x12\x0c\n\x04load\x18\n \x01(\x04\x12\x0f\n\x07working\x18\x0b \x01(\x08\x12\r\n\x05\x65rror\x18\x0c \x01(\t\x12\x0e\n\x06output\x18\r \x01(\t\x12\x15\n\rsince_unix_ms\x18\x0e \x01(\x03\x12\x1c\n\x14next_attempt_unix_ms\x18\x0f \x01(\x03\x12\x13\n\x0bpinned_node\x18\x10 \x01(\t\x12\r\n\x05\x63ount\x18\x11 \x01(\r\x12\x14\n\x0cpredecessors\x18\x12 \x01(\t\"\xc7\x01\n\x12\x43reateGroupRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\r\n\x05\x63ount\x18\x03 \x01(\r\x12\x0e\n\x06shards\x18\x04 \x03(\t\x12*\n\tplacement\x18\x05 \x01(\x0b\x32\x17.weir.v1.PlacementRules\x12\x1d\n\x15max_shards_per_worker\x18\x06 \x01(\r\x12\x11\n\tprotected\x18\x07 \x01(\x08\"J\n\x13\x43reateGroupResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\n\n\x02id\x18\x02 \x01(\x04\"Z\n\x0fGetGroupRequest\x12\"\n\x04read\x18\x01 \x01(\x0b\x32\x14.weir.v1.ReadOptions\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x15\n\rsettings_only\x18\x03 \x01(\x08\"Z\n\x10GetGroupResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x1d\n\x05group\x18\x02 \x01(\x0b\x32\x0e.weir.v1.Group\"^\n\x11ListGroupsRequest\x12\"\n\x04read\x18\x01 \x01(\x0b\x32\x14.weir.v1.ReadOptions\x12\x11\n\tpage_size\x18\x02 \x01(\r\x12\x12\n\npage_token\x18\x03 \x01(\t\"v\n\x12ListGroupsResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x1e\n\x06groups\x18\x02 \x03(\x0b\x32\x0e.weir.v1.Group\x12\x17\n\x0fnext_page_token\x18\x03 \x01(\t\"\xbf\x01\n\x12UpdateGroupRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12*\n\tplacement\x18\x03 \x01(\x0b\x32\x17.weir.v1.PlacementRules\x12\x15\n\rupdate_fields\x18\x04 \x03(\t\x12\x1d\n\x15max_shards_per_worker\x18\x05 \x01(\r\x12\x11\n\tprotected\x18\x06 \x01(\x08\">\n\x13UpdateGroupResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\"i\n\x13\x43hangeShardsRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\r\n\x05group\x18\x02 \x01(\t\x12\x0b\n\x03\x61\x64\x64\x18\x03 \x03(\t\x12\x0e\n\x06remove\x18\x04 \x03(\t\"N\n\x14\x43hangeShardsResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\r\n\x05\x61\x64\x64\x65\x64\x18\x02 \x01(\x04\"\x83\x01\n\x12ResizeGroupRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\r\n\x05\x63ount\x18\x03 \x01(\r\x12(\n\x0b\x61uto_resize\x18\x04 \x01(\x0b\x32\x13.weir.v1.AutoResize\">\n\x13ResizeGroupResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\"\\\n\x0eReshardRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\x13\n\x0b\x64ispatchers\x18\x02 \x03(\x04\x12\r\n\x05\x63ount\x18\x03 \x01(\r\"L\n\x0fReshardResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x10\n\x08operator\x18\x02 \x01(\x04\"I\n\x11PauseGroupRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\"=\n\x12PauseGroupResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\"Z\n\x12ResumeGroupRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0e\n\x06shards\x18\x03 \x03(\t\"P\n\x13ResumeGroupResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x10\n\x08unparked\x18\x02 \x01(\x04\"J\n\x12RemoveGroupRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\">\n\x13RemoveGroupResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\"\x91\x01\n\x11ListShardsRequest\x12\"\n\x04read\x18\x01 \x01(\x0b\x32\x14.weir.v1.ReadOptions\x12\r\n\x05group\x18\x02 \x01(\t\x12\x11\n\tpage_size\x18\x03 \x01(\r\x12\x12\n\npage_token\x18\x04 \x01(\t\x12\x13\n\x0bnot_running\x18\x05 \x01(\x08\x12\r\n\x05shard\x18\x06 \x01(\t\"v\n\x12ListShardsResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x1e\n\x06shards\x18\x02 \x03(\x0b\x32\x0e.weir.v1.Shard\x12\x17\n\x0fnext_page_token\x18\x03 \x01(\t\"o\n\x0fGetOwnerRequest\x12\"\n\x04read\x18\x01 \x01(\x0b\x32\x14.weir.v1.ReadOptions\x12\r\n\x05group\x18\x02 \x01(\t\x12\r\n\x03key\x18\x03 \x01(\tH\x00\x12\x0f\n\x05shard\x18\x04 \x01(\tH\x00\x42\t\n\x07subject\"Z\n\x10GetOwnerResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x1d\n\x05owner\x18\x02 \x01(\x0b\x32\x0e.weir.v1.Owner\"6\n\x12WatchOwnersRequest\x12\r\n\x05group\x18\x01 \x01(\t\x12\x11\n\tresizable\x18\x02 \x01(\x08\"\x9c\x01\n\x13WatchOwnersResponse\x12\x12\n\ngeneration\x18\x01 \x01(\x04\x12\r\n\x05index\x18\x02 \x01(\x04\x12\r\n\x05\x63ount\x18\x03 \x01(\r\x12\x1e\n\x06owners\x18\x04 \x03(\x0b\x32\x0e.weir.v1.Owner\x12\x0f\n\x07removed\x18\x05 \x03(\t\x12\x10\n\x08\x66ragment\x18\x06 \x01(\x08\x12\x10\n\x08snapshot\x18\x07 \x01(\x08*y\n\x0bGroupStatus\x12\x1c\n\x18GROUP_STATUS_UNSPECIFIED\x10\x00\x12\x18\n\x14GROUP_STATUS_RUNNING\x10\x01\x12\x17\n\x13GROUP_STATUS_PAUSED\x10\x02\x12\x19\n\x15GROUP_STATUS_REMOVING\x10\x03\x32\xa8\x07\n\x06Groups\x12H\n\x0b\x43reateGroup\x12\x1b.weir.v1.CreateGroupRequest\x1a\x1c.weir.v1.CreateGroupResponse\x12?\n\x08GetGroup\x12\x18.weir.v1.GetGroupRequest\x1a\x19.weir.v1.GetGroupResponse\x12\x45\n\nListGroups\x12\x1a.weir.v1.ListGroupsRequest\x1a\x1b.weir.v1.ListGroupsResponse\x12H\n\x0bUpdateGroup\x12\x1b.weir.v1.UpdateGroupRequest\x1a\x1c.weir.v1.UpdateGroupResponse\x12K\n\x0c\x43hangeShards\x12\x1c.weir.v1.ChangeShardsRequest\x1a\x1d.weir.v1.ChangeShardsResponse\x12H\n\x0bResizeGroup\x12\x1b.weir.v1.ResizeGroupRequest\x1a\x1c.weir.v1.ResizeGroupResponse\x12<\n\x07Reshard\x12\x17.weir.v1.ReshardRequest\x1a\x18.weir.v1.ReshardResponse\x12\x45\n\nPauseGroup\x12\x1a.weir.v1.PauseGroupRequest\x1a\x1b.weir.v1.PauseGroupResponse\x12H\n\x0bResumeGroup\x12\x1b.weir.v1.ResumeGroupRequest\x1a\x1c.weir.v1.ResumeGroupResponse\x12H\n\x0bRemoveGroup\x12\x1b.weir.v1.RemoveGroupRequest\x1a\x1c.weir.v1.RemoveGroupResponse\x12\x45\n\nListShards\x12\x1a.weir.v1.ListShardsRequest\x1a\x1b.weir.v1.ListShardsResponse\x12?\n\x08GetOwner\x12\x18.weir.v1.GetOwnerRequest\x1a\x19.weir.v1.GetOwnerResponse\x12J\n\x0bWatchOwners\x12\x1b.weir.v1.WatchOwnersRequest\x1a\x1c.weir.v1.WatchOwnersResponse0\x01\x42\x30Z.github.com/weir-project/weir/api/weirv1;weirv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x14weir/v1/groups.proto\x12\x07weir.v1\x1a\x19weir/v1/changefeeds.proto\x1a\x14weir/v1/common.proto\x1a\x19weir/v1/dispatchers.proto\x1a\x16weir/v1/overview.proto\"\x8e\x03\n\x05Group\x12\n\n\x02id\x18\x01 \x01(\x04\x12\x0c\n\x04name\x18\x02 \x01(\t\x12$\n\x06status\x18\x03 \x01(\x0e\x32\x14.weir.v1.GroupStatus\x12\r\n\x05\x63ount\x18\x04 \x01(\r\x12*\n\tplacement\x18\x05 \x01(\x0b\x32\x17.weir.v1.PlacementRules\x12\x12\n\ncreated_at\x18\x06 \x01(\x04\x12\x0e\n\x06shards\x18\x07 \x01(\r\x12\x0f\n\x07running\x18\x08 \x01(\r\x12\x0e\n\x06parked\x18\t \x01(\r\x12\x0f\n\x07workers\x18\n \x01(\r\x12\x0e\n\x06health\x18\x0b \x01(\t\x12\"\n\x08\x63oncerns\x18\x0c \x03(\x0b\x32\x10.weir.v1.Concern\x12\x1d\n\x15max_shards_per_worker\x18\r \x01(\r\x12\x0f\n\x07resized\x18\x0e \x01(\x08\x12\x13\n\x0bresize_left\x18\x0f \x01(\r\x12(\n\x0b\x61uto_resize\x18\x10 \x01(\x0b\x32\x13.weir.v1.AutoResize\x12\x11\n\tprotected\x18\x11 \x01(\x08\"Z\n\nAutoResize\x12\x11\n\tmin_count\x18\x01 \x01(\r\x12\x11\n\tmax_count\x18\x02 \x01(\r\x12\x12\n\nsplit_load\x18\x03 \x01(\r\x12\x12\n\nmerge_load\x18\x04 \x01(\r\"\x9c\x01\n\x05Owner\x12\r\n\x05shard\x18\x01 \x01(\t\x12\x0c\n\x04node\x18\x02 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x03 \x01(\t\x12\r\n\x05token\x18\x04 \x01(\x04\x12\x12\n\ndispatcher\x18\x05 \x01(\x04\x12\r\n\x05\x63ount\x18\x06 \x01(\r\x12\x10\n\x08receipts\x18\x07 \x01(\x08\x12!\n\x07vacancy\x18\x08 \x01(\x0b\x32\x10.weir.v1.Vacancy\"D\n\x07Vacancy\x12\x0e\n\x06reason\x18\x01 \x01(\t\x12\x18\n\x10stopping_address\x18\x02 \x01(\t\x12\x0f\n\x07merging\x18\x03 \x01(\x08\"\xe5\x02\n\x05Shard\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x12\n\ndispatcher\x18\x02 \x01(\x04\x12\x1d\n\x05phase\x18\x03 \x01(\x0e\x32\x0e.weir.v1.Phase\x12\x0c\n\x04node\x18\x04 \x01(\t\x12\r\n\x05token\x18\x05 \x01(\x04\x12\x10\n\x08\x66\x61ilures\x18\x06 \x01(\r\x12\x0e\n\x06parked\x18\x07 \x01(\x08\x12\x0e\n\x06reason\x18\x08 \x01(\t\x12\x0e\n\x06\x64\x65tail\x18\t \x01(\t\x12\x0c\n\x04load\x18\n \x01(\x04\x12\x0f\n\x07working\x18\x0b \x01(\x08\x12\r\n\x05\x65rror\x18\x0c \x01(\t\x12\x0e\n\x06output\x18\r \x01(\t\x12\x15\n\rsince_unix_ms\x18\x0e \x01(\x03\x12\x1c\n\x14next_attempt_unix_ms\x18\x0f \x01(\x03\x12\x13\n\x0bpinned_node\x18\x10 \x01(\t\x12\r\n\x05\x63ount\x18\x11 \x01(\r\x12\x14\n\x0cpredecessors\x18\x12 \x01(\t\x12\x0f\n\x07\x63ursors\x18\x13 \x01(\t\"\xc7\x01\n\x12\x43reateGroupRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\r\n\x05\x63ount\x18\x03 \x01(\r\x12\x0e\n\x06shards\x18\x04 \x03(\t\x12*\n\tplacement\x18\x05 \x01(\x0b\x32\x17.weir.v1.PlacementRules\x12\x1d\n\x15max_shards_per_worker\x18\x06 \x01(\r\x12\x11\n\tprotected\x18\x07 \x01(\x08\"J\n\x13\x43reateGroupResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\n\n\x02id\x18\x02 \x01(\x04\"Z\n\x0fGetGroupRequest\x12\"\n\x04read\x18\x01 \x01(\x0b\x32\x14.weir.v1.ReadOptions\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x15\n\rsettings_only\x18\x03 \x01(\x08\"Z\n\x10GetGroupResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x1d\n\x05group\x18\x02 \x01(\x0b\x32\x0e.weir.v1.Group\"^\n\x11ListGroupsRequest\x12\"\n\x04read\x18\x01 \x01(\x0b\x32\x14.weir.v1.ReadOptions\x12\x11\n\tpage_size\x18\x02 \x01(\r\x12\x12\n\npage_token\x18\x03 \x01(\t\"v\n\x12ListGroupsResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x1e\n\x06groups\x18\x02 \x03(\x0b\x32\x0e.weir.v1.Group\x12\x17\n\x0fnext_page_token\x18\x03 \x01(\t\"\xbf\x01\n\x12UpdateGroupRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12*\n\tplacement\x18\x03 \x01(\x0b\x32\x17.weir.v1.PlacementRules\x12\x15\n\rupdate_fields\x18\x04 \x03(\t\x12\x1d\n\x15max_shards_per_worker\x18\x05 \x01(\r\x12\x11\n\tprotected\x18\x06 \x01(\x08\">\n\x13UpdateGroupResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\"i\n\x13\x43hangeShardsRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\r\n\x05group\x18\x02 \x01(\t\x12\x0b\n\x03\x61\x64\x64\x18\x03 \x03(\t\x12\x0e\n\x06remove\x18\x04 \x03(\t\"N\n\x14\x43hangeShardsResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\r\n\x05\x61\x64\x64\x65\x64\x18\x02 \x01(\x04\"\x83\x01\n\x12ResizeGroupRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\r\n\x05\x63ount\x18\x03 \x01(\r\x12(\n\x0b\x61uto_resize\x18\x04 \x01(\x0b\x32\x13.weir.v1.AutoResize\">\n\x13ResizeGroupResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\"\\\n\x0eReshardRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\x13\n\x0b\x64ispatchers\x18\x02 \x03(\x04\x12\r\n\x05\x63ount\x18\x03 \x01(\r\"L\n\x0fReshardResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x10\n\x08operator\x18\x02 \x01(\x04\"I\n\x11PauseGroupRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\"=\n\x12PauseGroupResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\"Z\n\x12ResumeGroupRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0e\n\x06shards\x18\x03 \x03(\t\"P\n\x13ResumeGroupResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x10\n\x08unparked\x18\x02 \x01(\x04\"J\n\x12RemoveGroupRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\">\n\x13RemoveGroupResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\"\x91\x01\n\x11ListShardsRequest\x12\"\n\x04read\x18\x01 \x01(\x0b\x32\x14.weir.v1.ReadOptions\x12\r\n\x05group\x18\x02 \x01(\t\x12\x11\n\tpage_size\x18\x03 \x01(\r\x12\x12\n\npage_token\x18\x04 \x01(\t\x12\x13\n\x0bnot_running\x18\x05 \x01(\x08\x12\r\n\x05shard\x18\x06 \x01(\t\"v\n\x12ListShardsResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x1e\n\x06shards\x18\x02 \x03(\x0b\x32\x0e.weir.v1.Shard\x12\x17\n\x0fnext_page_token\x18\x03 \x01(\t\"o\n\x0fGetOwnerRequest\x12\"\n\x04read\x18\x01 \x01(\x0b\x32\x14.weir.v1.ReadOptions\x12\r\n\x05group\x18\x02 \x01(\t\x12\r\n\x03key\x18\x03 \x01(\tH\x00\x12\x0f\n\x05shard\x18\x04 \x01(\tH\x00\x42\t\n\x07subject\"Z\n\x10GetOwnerResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x1d\n\x05owner\x18\x02 \x01(\x0b\x32\x0e.weir.v1.Owner\"6\n\x12WatchOwnersRequest\x12\r\n\x05group\x18\x01 \x01(\t\x12\x11\n\tresizable\x18\x02 \x01(\x08\"\x9c\x01\n\x13WatchOwnersResponse\x12\x12\n\ngeneration\x18\x01 \x01(\x04\x12\r\n\x05index\x18\x02 \x01(\x04\x12\r\n\x05\x63ount\x18\x03 \x01(\r\x12\x1e\n\x06owners\x18\x04 \x03(\x0b\x32\x0e.weir.v1.Owner\x12\x0f\n\x07removed\x18\x05 \x03(\t\x12\x10\n\x08\x66ragment\x18\x06 \x01(\x08\x12\x10\n\x08snapshot\x18\x07 \x01(\x08*y\n\x0bGroupStatus\x12\x1c\n\x18GROUP_STATUS_UNSPECIFIED\x10\x00\x12\x18\n\x14GROUP_STATUS_RUNNING\x10\x01\x12\x17\n\x13GROUP_STATUS_PAUSED\x10\x02\x12\x19\n\x15GROUP_STATUS_REMOVING\x10\x03\x32\xa8\x07\n\x06Groups\x12H\n\x0b\x43reateGroup\x12\x1b.weir.v1.CreateGroupRequest\x1a\x1c.weir.v1.CreateGroupResponse\x12?\n\x08GetGroup\x12\x18.weir.v1.GetGroupRequest\x1a\x19.weir.v1.GetGroupResponse\x12\x45\n\nListGroups\x12\x1a.weir.v1.ListGroupsRequest\x1a\x1b.weir.v1.ListGroupsResponse\x12H\n\x0bUpdateGroup\x12\x1b.weir.v1.UpdateGroupRequest\x1a\x1c.weir.v1.UpdateGroupResponse\x12K\n\x0c\x43hangeShards\x12\x1c.weir.v1.ChangeShardsRequest\x1a\x1d.weir.v1.ChangeShardsResponse\x12H\n\x0bResizeGroup\x12\x1b.weir.v1.ResizeGroupRequest\x1a\x1c.weir.v1.ResizeGroupResponse\x12<\n\x07Reshard\x12\x17.weir.v1.ReshardRequest\x1a\x18.weir.v1.ReshardResponse\x12\x45\n\nPauseGroup\x12\x1a.weir.v1.PauseGroupRequest\x1a\x1b.weir.v1.PauseGroupResponse\x12H\n\x0bResumeGroup\x12\x1b.weir.v1.ResumeGroupRequest\x1a\x1c.weir.v1.ResumeGroupResponse\x12H\n\x0bRemoveGroup\x12\x1b.weir.v1.RemoveGroupRequest\x1a\x1c.weir.v1.RemoveGroupResponse\x12\x45\n\nListShards\x12\x1a.weir.v1.ListShardsRequest\x1a\x1b.weir.v1.ListShardsResponse\x12?\n\x08GetOwner\x12\x18.weir.v1.GetOwnerRequest\x1a\x19.weir.v1.GetOwnerResponse\x12J\n\x0bWatchOwners\x12\x1b.weir.v1.WatchOwnersRequest\x1a\x1c.weir.v1.WatchOwnersResponse0\x01\x42\x30Z.github.com/weir-project/weir/api/weirv1;weirv1b\x06proto3')
 
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, globals())
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'weir.v1.groups_pb2', globals())
@@ -25,8 +25,8 @@ if _descriptor._USE_C_DESCRIPTORS == False:
 
   DESCRIPTOR._options = None
   DESCRIPTOR._serialized_options = b'Z.github.com/weir-project/weir/api/weirv1;weirv1'
-  _GROUPSTATUS._serialized_start=3831
-  _GROUPSTATUS._serialized_end=3952
+  _GROUPSTATUS._serialized_start=3848
+  _GROUPSTATUS._serialized_end=3969
   _GROUP._serialized_start=134
   _GROUP._serialized_end=532
   _AUTORESIZE._serialized_start=534
@@ -36,59 +36,59 @@ if _descriptor._USE_C_DESCRIPTORS == False:
   _VACANCY._serialized_start=785
   _VACANCY._serialized_end=853
   _SHARD._serialized_start=856
-  _SHARD._serialized_end=1196
-  _CREATEGROUPREQUEST._serialized_start=1199
-  _CREATEGROUPREQUEST._serialized_end=1398
-  _CREATEGROUPRESPONSE._serialized_start=1400
-  _CREATEGROUPRESPONSE._serialized_end=1474
-  _GETGROUPREQUEST._serialized_start=1476
-  _GETGROUPREQUEST._serialized_end=1566
-  _GETGROUPRESPONSE._serialized_start=1568
-  _GETGROUPRESPONSE._serialized_end=1658
-  _LISTGROUPSREQUEST._serialized_start=1660
-  _LISTGROUPSREQUEST._serialized_end=1754
-  _LISTGROUPSRESPONSE._serialized_start=1756
-  _LISTGROUPSRESPONSE._serialized_end=1874
-  _UPDATEGROUPREQUEST._serialized_start=1877
-  _UPDATEGROUPREQUEST._serialized_end=2068
-  _UPDATEGROUPRESPONSE._serialized_start=2070
-  _UPDATEGROUPRESPONSE._serialized_end=2132
-  _CHANGESHARDSREQUEST._serialized_start=2134
-  _CHANGESHARDSREQUEST._serialized_end=2239
-  _CHANGESHARDSRESPONSE._serialized_start=2241
-  _CHANGESHARDSRESPONSE._serialized_end=2319
-  _RESIZEGROUPREQUEST._serialized_start=2322
-  _RESIZEGROUPREQUEST._serialized_end=2453
-  _RESIZEGROUPRESPONSE._serialized_start=2455
-  _RESIZEGROUPRESPONSE._serialized_end=2517
-  _RESHARDREQUEST._serialized_start=2519
-  _RESHARDREQUEST._serialized_end=2611
-  _RESHARDRESPONSE._serialized_start=2613
-  _RESHARDRESPONSE._serialized_end=2689
-  _PAUSEGROUPREQUEST._serialized_start=2691
-  _PAUSEGROUPREQUEST._serialized_end=2764
-  _PAUSEGROUPRESPONSE._serialized_start=2766
-  _PAUSEGROUPRESPONSE._serialized_end=2827
-  _RESUMEGROUPREQUEST._serialized_start=2829
-  _RESUMEGROUPREQUEST._serialized_end=2919
-  _RESUMEGROUPRESPONSE._serialized_start=2921
-  _RESUMEGROUPRESPONSE._serialized_end=3001
-  _REMOVEGROUPREQUEST._serialized_start=3003
-  _REMOVEGROUPREQUEST._serialized_end=3077
-  _REMOVEGROUPRESPONSE._serialized_start=3079
-  _REMOVEGROUPRESPONSE._serialized_end=3141
-  _LISTSHARDSREQUEST._serialized_start=3144
-  _LISTSHARDSREQUEST._serialized_end=3289
-  _LISTSHARDSRESPONSE._serialized_start=3291
-  _LISTSHARDSRESPONSE._serialized_end=3409
-  _GETOWNERREQUEST._serialized_start=3411
-  _GETOWNERREQUEST._serialized_end=3522
-  _GETOWNERRESPONSE._serialized_start=3524
-  _GETOWNERRESPONSE._serialized_end=3614
-  _WATCHOWNERSREQUEST._serialized_start=3616
-  _WATCHOWNERSREQUEST._serialized_end=3670
-  _WATCHOWNERSRESPONSE._serialized_start=3673
-  _WATCHOWNERSRESPONSE._serialized_end=3829
-  _GROUPS._serialized_start=3955
-  _GROUPS._serialized_end=4891
+  _SHARD._serialized_end=1213
+  _CREATEGROUPREQUEST._serialized_start=1216
+  _CREATEGROUPREQUEST._serialized_end=1415
+  _CREATEGROUPRESPONSE._serialized_start=1417
+  _CREATEGROUPRESPONSE._serialized_end=1491
+  _GETGROUPREQUEST._serialized_start=1493
+  _GETGROUPREQUEST._serialized_end=1583
+  _GETGROUPRESPONSE._serialized_start=1585
+  _GETGROUPRESPONSE._serialized_end=1675
+  _LISTGROUPSREQUEST._serialized_start=1677
+  _LISTGROUPSREQUEST._serialized_end=1771
+  _LISTGROUPSRESPONSE._serialized_start=1773
+  _LISTGROUPSRESPONSE._serialized_end=1891
+  _UPDATEGROUPREQUEST._serialized_start=1894
+  _UPDATEGROUPREQUEST._serialized_end=2085
+  _UPDATEGROUPRESPONSE._serialized_start=2087
+  _UPDATEGROUPRESPONSE._serialized_end=2149
+  _CHANGESHARDSREQUEST._serialized_start=2151
+  _CHANGESHARDSREQUEST._serialized_end=2256
+  _CHANGESHARDSRESPONSE._serialized_start=2258
+  _CHANGESHARDSRESPONSE._serialized_end=2336
+  _RESIZEGROUPREQUEST._serialized_start=2339
+  _RESIZEGROUPREQUEST._serialized_end=2470
+  _RESIZEGROUPRESPONSE._serialized_start=2472
+  _RESIZEGROUPRESPONSE._serialized_end=2534
+  _RESHARDREQUEST._serialized_start=2536
+  _RESHARDREQUEST._serialized_end=2628
+  _RESHARDRESPONSE._serialized_start=2630
+  _RESHARDRESPONSE._serialized_end=2706
+  _PAUSEGROUPREQUEST._serialized_start=2708
+  _PAUSEGROUPREQUEST._serialized_end=2781
+  _PAUSEGROUPRESPONSE._serialized_start=2783
+  _PAUSEGROUPRESPONSE._serialized_end=2844
+  _RESUMEGROUPREQUEST._serialized_start=2846
+  _RESUMEGROUPREQUEST._serialized_end=2936
+  _RESUMEGROUPRESPONSE._serialized_start=2938
+  _RESUMEGROUPRESPONSE._serialized_end=3018
+  _REMOVEGROUPREQUEST._serialized_start=3020
+  _REMOVEGROUPREQUEST._serialized_end=3094
+  _REMOVEGROUPRESPONSE._serialized_start=3096
+  _REMOVEGROUPRESPONSE._serialized_end=3158
+  _LISTSHARDSREQUEST._serialized_start=3161
+  _LISTSHARDSREQUEST._serialized_end=3306
+  _LISTSHARDSRESPONSE._serialized_start=3308
+  _LISTSHARDSRESPONSE._serialized_end=3426
+  _GETOWNERREQUEST._serialized_start=3428
+  _GETOWNERREQUEST._serialized_end=3539
+  _GETOWNERRESPONSE._serialized_start=3541
+  _GETOWNERRESPONSE._serialized_end=3631
+  _WATCHOWNERSREQUEST._serialized_start=3633
+  _WATCHOWNERSREQUEST._serialized_end=3687
+  _WATCHOWNERSRESPONSE._serialized_start=3690
+  _WATCHOWNERSRESPONSE._serialized_end=3846
+  _GROUPS._serialized_start=3972
+  _GROUPS._serialized_end=4908
 # @@protoc_insertion_point(module_scope)

@@ -297,8 +297,9 @@ class ResumeGroupResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., unparked: _Optional[int] = ...) -> None: ...
 
 class Shard(_message.Message):
-    __slots__ = ["count", "detail", "dispatcher", "error", "failures", "load", "name", "next_attempt_unix_ms", "node", "output", "parked", "phase", "pinned_node", "predecessors", "reason", "since_unix_ms", "token", "working"]
+    __slots__ = ["count", "cursors", "detail", "dispatcher", "error", "failures", "load", "name", "next_attempt_unix_ms", "node", "output", "parked", "phase", "pinned_node", "predecessors", "reason", "since_unix_ms", "token", "working"]
     COUNT_FIELD_NUMBER: _ClassVar[int]
+    CURSORS_FIELD_NUMBER: _ClassVar[int]
     DETAIL_FIELD_NUMBER: _ClassVar[int]
     DISPATCHER_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
@@ -317,6 +318,7 @@ class Shard(_message.Message):
     TOKEN_FIELD_NUMBER: _ClassVar[int]
     WORKING_FIELD_NUMBER: _ClassVar[int]
     count: int
+    cursors: str
     detail: str
     dispatcher: int
     error: str
@@ -334,7 +336,7 @@ class Shard(_message.Message):
     since_unix_ms: int
     token: int
     working: bool
-    def __init__(self, name: _Optional[str] = ..., dispatcher: _Optional[int] = ..., phase: _Optional[_Union[_dispatchers_pb2.Phase, str]] = ..., node: _Optional[str] = ..., token: _Optional[int] = ..., failures: _Optional[int] = ..., parked: bool = ..., reason: _Optional[str] = ..., detail: _Optional[str] = ..., load: _Optional[int] = ..., working: bool = ..., error: _Optional[str] = ..., output: _Optional[str] = ..., since_unix_ms: _Optional[int] = ..., next_attempt_unix_ms: _Optional[int] = ..., pinned_node: _Optional[str] = ..., count: _Optional[int] = ..., predecessors: _Optional[str] = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., dispatcher: _Optional[int] = ..., phase: _Optional[_Union[_dispatchers_pb2.Phase, str]] = ..., node: _Optional[str] = ..., token: _Optional[int] = ..., failures: _Optional[int] = ..., parked: bool = ..., reason: _Optional[str] = ..., detail: _Optional[str] = ..., load: _Optional[int] = ..., working: bool = ..., error: _Optional[str] = ..., output: _Optional[str] = ..., since_unix_ms: _Optional[int] = ..., next_attempt_unix_ms: _Optional[int] = ..., pinned_node: _Optional[str] = ..., count: _Optional[int] = ..., predecessors: _Optional[str] = ..., cursors: _Optional[str] = ...) -> None: ...
 
 class UpdateGroupRequest(_message.Message):
     __slots__ = ["header", "max_shards_per_worker", "name", "placement", "protected", "update_fields"]

@@ -512,9 +512,10 @@ class Unreached(_message.Message):
     def __init__(self, node: _Optional[str] = ..., address: _Optional[str] = ..., detail: _Optional[str] = ...) -> None: ...
 
 class Work(_message.Message):
-    __slots__ = ["changefeed", "changefeed_id", "group", "origin", "predecessors", "run", "schema", "shard", "shard_count", "sink", "sink_fenced", "sink_max_write_ms", "source", "source_id", "span", "start", "sync_point_after", "sync_point_every", "table", "table_id", "trigger"]
+    __slots__ = ["changefeed", "changefeed_id", "cursors", "group", "origin", "predecessors", "run", "schema", "shard", "shard_count", "sink", "sink_fenced", "sink_max_write_ms", "source", "source_id", "span", "start", "sync_point_after", "sync_point_every", "table", "table_id", "trigger"]
     CHANGEFEED_FIELD_NUMBER: _ClassVar[int]
     CHANGEFEED_ID_FIELD_NUMBER: _ClassVar[int]
+    CURSORS_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     ORIGIN_FIELD_NUMBER: _ClassVar[int]
     PREDECESSORS_FIELD_NUMBER: _ClassVar[int]
@@ -536,6 +537,7 @@ class Work(_message.Message):
     TRIGGER_FIELD_NUMBER: _ClassVar[int]
     changefeed: str
     changefeed_id: int
+    cursors: str
     group: str
     origin: _common_pb2.Position
     predecessors: str
@@ -555,7 +557,7 @@ class Work(_message.Message):
     table: str
     table_id: int
     trigger: bool
-    def __init__(self, changefeed: _Optional[str] = ..., run: _Optional[int] = ..., source: _Optional[str] = ..., sink: _Optional[str] = ..., sink_fenced: bool = ..., sink_max_write_ms: _Optional[int] = ..., schema: _Optional[str] = ..., table: _Optional[str] = ..., table_id: _Optional[int] = ..., span: _Optional[_Union[_common_pb2.Span, _Mapping]] = ..., start: _Optional[_Union[_common_pb2.Position, _Mapping]] = ..., changefeed_id: _Optional[int] = ..., trigger: bool = ..., sync_point_every: _Optional[int] = ..., sync_point_after: _Optional[_Union[_common_pb2.Position, _Mapping]] = ..., origin: _Optional[_Union[_common_pb2.Position, _Mapping]] = ..., group: _Optional[str] = ..., shard: _Optional[str] = ..., shard_count: _Optional[int] = ..., source_id: _Optional[int] = ..., predecessors: _Optional[str] = ...) -> None: ...
+    def __init__(self, changefeed: _Optional[str] = ..., run: _Optional[int] = ..., source: _Optional[str] = ..., sink: _Optional[str] = ..., sink_fenced: bool = ..., sink_max_write_ms: _Optional[int] = ..., schema: _Optional[str] = ..., table: _Optional[str] = ..., table_id: _Optional[int] = ..., span: _Optional[_Union[_common_pb2.Span, _Mapping]] = ..., start: _Optional[_Union[_common_pb2.Position, _Mapping]] = ..., changefeed_id: _Optional[int] = ..., trigger: bool = ..., sync_point_every: _Optional[int] = ..., sync_point_after: _Optional[_Union[_common_pb2.Position, _Mapping]] = ..., origin: _Optional[_Union[_common_pb2.Position, _Mapping]] = ..., group: _Optional[str] = ..., shard: _Optional[str] = ..., shard_count: _Optional[int] = ..., source_id: _Optional[int] = ..., predecessors: _Optional[str] = ..., cursors: _Optional[str] = ...) -> None: ...
 
 class ReportKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = []

@@ -1,0 +1,101 @@
+package fsm
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/weir-project/weir/fsm/internal/wire"
+)
+
+// A worker keeps its cursors in its own database, which cannot tell it that one has been lost. So the state remembers which cursors
+// each shard has used, and hands that list to every later owner of its keys. No rule of the state machine reads the list.
+
+// Cursors lists the cursors of a shard as sorted words of the form NAME=ORIGIN. The origin tells a cursor from a later one of the same name.
+type Cursors string
+
+// The limits of a list.
+const (
+	MaxCursors      = 16
+	maxCursorName   = 80
+	maxCursorOrigin = 16
+)
+
+// Origin returns the origin of a cursor, or nothing if it is not listed.
+func (c Cursors) Origin(name string) string {
+	for word := range strings.FieldsSeq(string(c)) {
+		if listed, origin, _ := strings.Cut(word, "="); listed == name {
+			return origin
+		}
+	}
+	return ""
+}
+
+// With adds newer words, which replace those of the same name. Beyond the limit, the older words are dropped first. Malformed ones are ignored.
+func (c Cursors) With(newer Cursors) Cursors {
+	if newer == c || newer == "" {
+		return c
+	}
+	var names, words []string
+	for word := range strings.FieldsSeq(string(newer + " " + c)) {
+		name, origin, _ := strings.Cut(word, "=")
+		if len(words) < MaxCursors && isCursorWord(name, maxCursorName) && isCursorWord(origin, maxCursorOrigin) && !slices.Contains(names, name) {
+			names, words = append(names, name), append(words, word)
+		}
+	}
+	slices.Sort(words)
+	return Cursors(strings.Join(words, " "))
+}
+
+func isCursorWord(text string, limit int) bool {
+	const allowed = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.-"
+	return text != "" && len(text) <= limit && strings.Trim(text, allowed) == ""
+}
+
+// RecordCursors adds to the lists of shards. It ignores a dispatcher that is gone or is no shard. It must not be proposed below [Level7].
+type RecordCursors struct{ Shards []ShardCursors }
+
+// ShardCursors names cursors that a shard has used.
+type ShardCursors struct {
+	Dispatcher DispatcherID
+	Cursors    Cursors
+}
+
+func (m *RecordCursors) apply(s *State, _ entryContext) Verdict {
+	if v := s.RequireLevel(Level7); !v.OK() {
+		return v
+	}
+	for _, used := range m.Shards {
+		if shard, changed := s.withCursors(used); changed {
+			s.setTable(shard)
+		}
+	}
+	return accepted(Facts{})
+}
+
+// LacksCursors reports whether recording the cursors would change the state, once the feature level allows that.
+func (d *data) LacksCursors(used ShardCursors) bool {
+	_, changed := d.withCursors(used)
+	return changed
+}
+
+func (d *data) withCursors(used ShardCursors) (shard Table, changed bool) {
+	row, _ := d.Dispatcher(used.Dispatcher)
+	shard, _ = d.Table(row.Table)
+	if group, _ := d.ChangefeedByID(shard.Changefeed); !group.IsGroup() {
+		return shard, false
+	}
+	before := shard.Cursors
+	shard.Cursors = before.With(used.Cursors)
+	return shard, shard.Cursors != before
+}
+
+// Kind implements [Command].
+func (*RecordCursors) Kind() CommandKind { return KindRecordCursors }
+
+// Code implements [Command].
+func (m *RecordCursors) Code(c *wire.Coder) {
+	wire.Slice(c, &m.Shards, func(c *wire.Coder, used *ShardCursors) {
+		wire.Uint(c, &used.Dispatcher)
+		wire.Str(c, &used.Cursors)
+	})
+}
