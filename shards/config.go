@@ -64,6 +64,8 @@ type Config struct {
 	Lease time.Duration
 	// Failsafe lets fenced work continue beyond the lease. Set it in all workers of a group, or in none. It needs feature level 6.
 	Failsafe Failsafe
+	// ForbidDDL keeps package shardsql from creating or upgrading its tables and functions. Apply the output of `weir sql ddl` instead.
+	ForbidDDL bool
 	// LockDir is a local directory in which the worker holds a file lock until it and its child processes have exited. Another worker
 	// of the group that shares the directory, or the restarted worker, then reports the exit, and the shards move at once.
 	// The default is WEIR_LOCK_DIR, or else both /dev/shm and the temporary directory. With Dial or Clock, it is [NoLockDir].

@@ -131,7 +131,7 @@ func newWorker(ctx context.Context, dialer *groupDialer, handler Handler) (*work
 			}
 		},
 	}
-	w.ReportsReady, w.Store = config.ReportsReady, config.Failsafe.store()
+	w.ReportsReady, w.ForbidDDL, w.Store = config.ReportsReady, config.ForbidDDL, config.Failsafe.store()
 	var warmUpTimeout time.Duration
 	if config.WarmUp != nil {
 		warmUpTimeout = config.WarmUpTimeout

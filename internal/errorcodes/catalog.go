@@ -567,6 +567,11 @@ var catalog = []section{
 			"Correct the process, or [resize the group](shards/resize.md).",
 		},
 		{
+			"SHARD_CURSOR_LOST",
+			"The database no longer has a cursor that the shard has used, so starting it would handle events again.",
+			"Restore the table `weir_shard_cursor`, or [start again on purpose](shards/cursors.md#if-the-cursor-is-lost).",
+		},
+		{
 			"SHARD_CURSOR_MISUSED",
 			"A cursor was given an invalid name, an event out of order or another shard's event, or was used after its transaction.",
 			"Correct the function or its [query](shards/cursors.md#query-the-events).",
@@ -614,9 +619,13 @@ var catalog = []section{
 		{
 			"SHARD_FENCE_UNAVAILABLE",
 			"The fence cannot work with this database, account or call.",
-			"Follow the message. It may require you to [create the tables](reference/sql-fence.md#tables).",
+			"Follow the message. It may require you to [create the tables](shards/sql-administration.md#create-the-tables-yourself).",
 		},
-		{"SHARD_CLAIM_LOST", "The database has lost the owner's claim. The shard starts again.", "Check what else the database has lost."},
+		{
+			"SHARD_CLAIM_LOST",
+			"The database has lost the owner's claim, or the fence's table or function. The shard starts again.",
+			"Check what else the database has lost.",
+		},
 	}},
 	{"A server exits", "", []entry{
 		{"ENTRY", "The log holds an unknown command (exit code 71).", "Run the other servers' version."},

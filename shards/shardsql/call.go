@@ -112,8 +112,8 @@ func (c *call) prepare() error {
 	return loseIfRejected(c.shard, c.claim.complete(c.supervisor.waiting, &c.link))
 }
 
-func (c *call) attempt(onConn bool, begin beginFunc) error {
-	defer c.link.release()
+func (c *call) attempt(onConn bool, begin beginFunc) (err error) {
+	defer func() { c.link.releaseAfter(err) }()
 	if err := c.prepare(); err != nil {
 		return err
 	}

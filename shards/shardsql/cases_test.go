@@ -4,6 +4,7 @@ package shardsql_test
 
 import (
 	"slices"
+	"testing"
 
 	"github.com/weir-project/weir/jepsen/database"
 )
@@ -25,6 +26,13 @@ type fenceCase struct {
 	rewinds bool
 	// unfenced selects the setups with a limit that docs/shards/sql.md states. The test requires a stale write there.
 	unfenced func(setup) bool
+
+	// before is what an administrator begins just before each transaction. It returns a function that waits for the end of that.
+	before func(*rig) (await func())
+	// instead replaces the pauses, for a case in which no transaction may run at all.
+	instead func(*testing.T, setup)
+	// installer makes the first claim, and so installs its release's functions. The setup's client makes the second.
+	installer *client
 
 	// newCount gives the successors other names for the same keys.
 	newCount bool
@@ -58,6 +66,10 @@ var fenceCases = []fenceCase{
 	{name: "takeover from Go", where: inPython, stale: &standard, event: statements()},
 	{name: "takeover by Go", where: inPython, successor: &standard, event: statements()},
 	{name: "takeover from 0.3.0", stale: &release030, event: statements()},
+
+	// An administrator changes the database.
+	{name: "replaced table", where: onServer, before: replaceTable, event: statements()},
+	{name: "read-only server", where: onServer, instead: checkReadOnlyServer},
 
 	// The database fails a statement, or rolls back.
 	{name: "constraint", want: "(?i)duplicate|unique", event: statements(duplicate)},

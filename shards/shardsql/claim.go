@@ -71,7 +71,7 @@ func (c *claim) complete(ctx context.Context, l *link) error {
 	owner := &sqlfence.Owner{
 		Keys: sqlfence.Keys{Shard: work.Shard, Modulus: uint64(work.ShardCount)}, Token: uint64(c.shard.Epoch()), Dialect: l.dialect(),
 		Cluster: c.shard.Incarnation().Cluster, Group: work.Group, Worker: string(c.shard.Worker().Name),
-		CachesStatements: sqlfence.IsPgx(l.db.Driver()),
+		CachesStatements: sqlfence.IsPgx(l.db.Driver()), ForbidDDL: c.shard.Worker().ForbidDDL,
 	}
 	type slotsKey struct{}
 	owner.Slots, _ = loadOrCreate(c.shard.Claims(), slotsKey{}, func() *sqlfence.Slots { return &sqlfence.Slots{} })
@@ -92,7 +92,7 @@ func (c *claim) persist(ctx context.Context, l *link, owner *sqlfence.Owner) err
 		if blocker == "" && err == nil {
 			return nil
 		}
-		l.release()
+		l.releaseAfter(err)
 		switch {
 		case errors.Is(err, errNeedFloor):
 			if err := sweep.fetchFloor(ctx, c.shard); err != nil {
@@ -146,8 +146,8 @@ func (c *claim) try(ctx context.Context, l *link, owner *sqlfence.Owner, sweep *
 func (c *claim) useFunctions(ctx context.Context, l *link, claimer sqlfence.Claimer) error {
 	obstacle, err := claimer.UseFunctions(ctx)
 	if obstacle != "" && !l.warned.Swap(true) {
-		c.shard.Log().Warn("the fence's functions are missing, so each transaction locks a row and writes WAL; "+
-			"install them as in docs/reference/sql-fence.md", "table", sqlfence.Table, "cause", obstacle)
+		c.shard.Log().Warn("the fence's functions are missing or outdated, so each transaction locks a row and writes WAL; "+
+			"apply the output of: weir sql ddl postgresql", "table", sqlfence.Table, "cause", obstacle)
 	}
 	return err
 }
@@ -184,6 +184,8 @@ func loseIfRejected(shard *worker.Shard, err error) error {
 	case errors.Is(err, sqlfence.ErrClaimLost):
 		return shard.Lose("SHARD_CLAIM_LOST", "the database no longer has this owner's claim, as after a restore or a failover; "+
 			"the shard starts again with a new token")
+	case errors.Is(err, sqlfence.ErrObjectMissing):
+		return shard.Lose("SHARD_CLAIM_LOST", fmt.Sprintf("%v; the shard starts again with a new token", err))
 	case !ok:
 		return err
 	case rejected.By.Cluster != shard.Incarnation().Cluster:

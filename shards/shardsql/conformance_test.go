@@ -93,6 +93,10 @@ var runningCases = make(chan struct{}, 8)
 func checkCase(t *testing.T, s setup, c fenceCase) {
 	runningCases <- struct{}{}
 	t.Cleanup(func() { <-runningCases })
+	if c.instead != nil {
+		c.instead(t, s)
+		return
+	}
 	if c.unfenced != nil && c.unfenced(s) {
 		o := requireStaleWrite(t, s, c)
 		if s.client.layer != adapter.layer && !s.opaque { // neither Adapt nor a wrapper gives access to the driver

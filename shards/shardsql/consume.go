@@ -18,7 +18,8 @@ var cursorName = regexp.MustCompile(`^[A-Za-z0-9_.-]{1,64}$`)
 // and handles those for which [Cursor.Take] returns true. Each event is then handled in exactly one committed transaction, whatever
 // splits, merges and restores occur. The taken events count as the shard's load.
 //
-// name identifies the cursor within the group. No event may become visible after one with a higher position, which an ordinary
+// name identifies the cursor within the group. If the database loses a cursor that the shard has used, Consume fails with
+// SHARD_CURSOR_LOST instead of starting over. No event may become visible after one with a higher position, which an ordinary
 // auto-increment id does not ensure; docs/shards/cursors.md has queries that do.
 func Consume(
 	ctx context.Context, db *sql.DB, s *shards.Shard, name string, fn func(context.Context, *sql.Tx, *Cursor) error, options ...Option,
@@ -47,7 +48,9 @@ type consumer[T any] struct {
 
 func (c *consumer[T]) step(ctx context.Context) (busy bool, err error) {
 	if c.rows == nil {
-		return true, c.open(ctx)
+		if err := c.open(ctx); err != nil {
+			return false, err
+		}
 	}
 	var cursor *Cursor
 	err = c.pool.Do(ctx, c.shard, func(ctx context.Context, tx T) error {
@@ -56,7 +59,7 @@ func (c *consumer[T]) step(ctx context.Context) (busy bool, err error) {
 	}, c.options...)
 	if errors.Is(err, sqlfence.ErrCursorMoved) {
 		c.rows = nil
-		return true, nil
+		return false, nil // with a pause, because row-level security can make every update miss the row
 	}
 	if err != nil || !cursor.advanced() {
 		return false, err
@@ -84,14 +87,18 @@ func (c *consumer[T]) open(ctx context.Context) error {
 	call := newCall(c.pool.db, c.shard, c.options)
 	return call.run(ctx, func() error {
 		return call.retry(func() (err error) {
-			defer call.link.release()
+			defer func() { call.link.releaseAfter(err) }()
 			if err := call.prepare(); err != nil {
 				return err
 			}
 			if err := call.link.connect(call.supervisor.waiting); err != nil {
 				return err
 			}
-			c.rows, err = call.claim.owner.Load().OpenCursor(call.supervisor.waiting, call.link.conn, c.name)
+			listed := call.link.dialect().String() + "." + c.name // another kind of database cannot be a copy of this one
+			c.rows, err = call.claim.owner.Load().OpenCursor(call.supervisor.waiting, call.link.conn, c.name, call.shard.CursorOrigin(listed))
+			if err == nil {
+				call.shard.NoteCursor(listed, c.rows.Origin)
+			}
 			return err
 		})
 	})

@@ -109,6 +109,15 @@ func (l *link) release() {
 	l.conn, l.writing = nil, false
 }
 
+// releaseAfter also closes a connection to a read-only server. After a failover or a move, only a new connection finds the new primary,
+// and drivers keep the old ones.
+func (l *link) releaseAfter(err error) {
+	if l.conn != nil && err != nil && sqlfence.IsReadOnly(err) {
+		sqlfence.Discard(l.conn)
+	}
+	l.release()
+}
+
 // semaphore is a lock whose waits end with their context.
 type semaphore chan struct{}
 

@@ -20,7 +20,7 @@ import (
 // db must lead to the database that the handlers write. Confirmations use one of its connections at a time, so give them a pool of their own
 // if the handlers can occupy all connections for seconds.
 func Failsafe(db *sql.DB, limit time.Duration) shards.Failsafe {
-	c := &confirmer{db: db, open: map[layoutID]*confirmation{}, turn: make(semaphore, 1)}
+	c := &confirmer{db: db, open: map[layoutID]*confirmation{}, asked: map[*sqlfence.Owner]time.Time{}, turn: make(semaphore, 1)}
 	return shards.Failsafe{
 		Limit:   limit,
 		Claim:   func(ctx context.Context, s *shards.Shard) error { return standardPool(db).Claim(ctx, s) },
@@ -28,16 +28,22 @@ func Failsafe(db *sql.DB, limit time.Duration) shards.Failsafe {
 	}
 }
 
-// gatherFor lets the shards of a worker, which ask at the same instant, join one query.
-const gatherFor = 5 * time.Millisecond
+const (
+	// gatherFor lets the shards of a worker, which ask at the same instant, join one query.
+	gatherFor = 5 * time.Millisecond
+	// includeFor keeps a shard in the queries after it has asked. Their text then does not depend on which shards were late, which matters
+	// because drivers such as pgx prepare and keep each different text.
+	includeFor = 2 * time.Second
+)
 
 // confirmer confirms the claims of many shards with one query.
 type confirmer struct {
 	db   *sql.DB
 	turn semaphore
 
-	mu   sync.Mutex
-	open map[layoutID]*confirmation // the queries that have not begun. One that has could be older than a shard's question.
+	mu    sync.Mutex
+	open  map[layoutID]*confirmation // the queries that have not begun. One that has could be older than a shard's question.
+	asked map[*sqlfence.Owner]time.Time
 }
 
 type layoutID struct {
@@ -46,9 +52,9 @@ type layoutID struct {
 }
 
 type confirmation struct {
-	owners  []*sqlfence.Owner
+	asking  []*sqlfence.Owner
 	done    chan struct{} // closed when results or err is set
-	results []error
+	results map[*sqlfence.Owner]error
 	err     error
 }
 
@@ -66,8 +72,7 @@ func (c *confirmer) confirm(ctx context.Context, s *shards.Shard) error {
 		c.open[id] = query
 		go c.run(context.WithoutCancel(ctx), shard.Worker(), id, query) // the end of this shard must not fail the others
 	}
-	position := len(query.owners)
-	query.owners = append(query.owners, owner)
+	query.asking = append(query.asking, owner)
 	c.mu.Unlock()
 	select {
 	case <-ctx.Done():
@@ -77,7 +82,7 @@ func (c *confirmer) confirm(ctx context.Context, s *shards.Shard) error {
 	if query.err != nil {
 		return query.err
 	}
-	return loseIfRejected(shard, query.results[position])
+	return loseIfRejected(shard, query.results[owner])
 }
 
 func (c *confirmer) run(ctx context.Context, w *worker.Worker, id layoutID, query *confirmation) {
@@ -85,17 +90,34 @@ func (c *confirmer) run(ctx context.Context, w *worker.Worker, id layoutID, quer
 	ctx, cancel := context.WithTimeout(ctx, w.Lease/2)
 	defer cancel()
 	l := link{database: databaseOf(c.db), db: c.db}
-	defer l.release()
+	defer func() { l.releaseAfter(query.err) }()
 	_ = clock.Sleep(ctx, w.Timers, gatherFor)
 	query.err = c.turn.acquire(ctx)
 	if query.err == nil {
 		context.AfterFunc(ctx, c.turn.release) // also if the driver blocks beyond the deadline
 		query.err = l.connect(ctx)
 	}
-	c.mu.Lock()
-	delete(c.open, id)
-	c.mu.Unlock()
+	owners := c.begin(id, query)
 	if query.err == nil {
-		query.results, query.err = sqlfence.Confirm(ctx, l.conn, query.owners)
+		query.results, query.err = sqlfence.Confirm(ctx, l.conn, owners)
 	}
+}
+
+// begin closes a query to further shards, and returns the owners that it confirms.
+func (c *confirmer) begin(id layoutID, query *confirmation) (owners []*sqlfence.Owner) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.open, id)
+	now := clock.Wall()
+	for _, owner := range query.asking {
+		c.asked[owner] = now
+	}
+	for owner, at := range c.asked {
+		if now.Sub(at) > includeFor {
+			delete(c.asked, owner)
+		} else if id == (layoutID{owner.Group, owner.Modulus}) {
+			owners = append(owners, owner)
+		}
+	}
+	return owners
 }

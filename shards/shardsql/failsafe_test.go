@@ -103,3 +103,17 @@ func TestAReadOnlyReplicaConfirmsNothing(t *testing.T) {
 	r.exec("SET GLOBAL read_only = OFF")
 	require.NoError(t, confirm()[0])
 }
+
+func TestAConfirmationNoticesASuccessorWhoseClaimWaits(t *testing.T) {
+	each(t, []target{postgres15, mariadb}, func(t *testing.T, r *rig) {
+		stale, owned := r.twoOwners(1)
+		confirm := r.claimed(r.pool(1), stale...)
+		_, resume := r.pauseInTx(stale[0])
+		db := r.as("other").pool(1) // which may terminate no session
+		claimed := async(func() error { return r.write(db, owned[0]) })
+		r.awaitHealth("SHARD_CLAIM_BLOCKED")
+		require.ErrorContains(t, confirm()[0], "FENCED")
+		require.ErrorIs(t, resume(), shards.ErrNotOwner)
+		require.NoError(t, <-claimed)
+	})
+}

@@ -107,8 +107,8 @@ func TestTheFenceOutlastsTheLossOfItsFunctions(t *testing.T) {
 		require.NoError(t, r.write(r.db, owned[0]))
 		limited := r.as("limited")
 
-		r.exec("DROP FUNCTION weir_shard_hold")
-		require.ErrorContains(t, r.write(r.db, owned[0]), "SHARD_CLAIM_LOST")
+		r.exec("DROP FUNCTION weir_shard_hold_v2")
+		require.Regexp(t, "SHARD_CLAIM_LOST.*weir_shard_hold_v2.*42883", r.write(r.db, owned[0]))
 		_, resume := limited.pauseInTx(stale[1]) // it cannot install them, and locks the row
 		require.NoError(t, r.write(r.db, owned[1]))
 		require.Error(t, resume())

@@ -37,30 +37,58 @@ func (on target) pythonDriver() string {
 	return "psycopg2"
 }
 
-// pairReleases lets each release take over from both languages, and the other way round. The Python package stands for release 0.4.0,
-// whose Go package sends the same statements.
+// pairReleases lets each release take over from both languages, and the other way round. The Python packages stand for releases 0.4.0
+// and 0.5.0, whose Go packages send the same statements.
 func pairReleases(t *testing.T, list ...target) {
-	current, released := newPythonPackage(t, repository), releasedPythonPackage(t, "0.4.0")
+	current, python040, python050 := newPythonPackage(t, repository), releasedPythonPackage(t, "0.4.0"), releasedPythonPackage(t, "0.5.0")
 	for _, on := range list {
-		release040 := released.client(on.pythonDriver(), "cursor")
+		release040, release050 := python040.client(on.pythonDriver(), "cursor"), python050.client(on.pythonDriver(), "cursor")
 		for _, own := range []client{standard, current.client(on.pythonDriver(), "cursor")} {
-			for _, c := range []fenceCase{
+			pair(t, setup{on, own}, []fenceCase{
 				{name: "from 0.3.0", stale: &release030},
 				{name: "by 0.3.0", successor: &release030, where: func(s setup) bool { return !s.parallel }}, // see outwaitedByRelease030
 				{name: "from 0.4.0", stale: &release040},
 				{name: "by 0.4.0", successor: &release040},
 				{name: "by 0.4.0 with a new count", successor: &release040, newCount: true},
-			} {
-				c.event = statements()
-				if s := (setup{on, own}); c.where == nil || c.where(s) {
-					t.Run(on.name+"-"+own.driver+"/"+c.name, func(t *testing.T) {
-						t.Parallel()
-						checkCase(t, s, c)
-					})
-				}
-			}
+				{name: "from 0.5.0", stale: &release050, installer: &release050},
+				{name: "by 0.5.0", successor: &release050, installer: &release050},
+				{name: "from 0.5.0 with a replaced table", where: setup.isPostgres, stale: &release050, installer: &release050, before: replaceTable},
+			})
+			pair(t, setup{on.withoutDDL(), own}, []fenceCase{ // so the functions remain those of 0.5.0
+				{name: "from 0.5.0", where: setup.isPostgres, stale: &release050, installer: &release050},
+				{name: "by 0.5.0", where: setup.isPostgres, successor: &release050, installer: &release050},
+			})
 		}
 	}
+}
+
+func pair(t *testing.T, s setup, cases []fenceCase) {
+	for _, c := range cases {
+		c.event = statements()
+		if c.where == nil || c.where(s) {
+			t.Run(s.name+"-"+s.client.driver+"/"+c.name, func(t *testing.T) {
+				t.Parallel()
+				checkCase(t, s, c)
+			})
+		}
+	}
+}
+
+func (on target) withoutDDL() target {
+	on.name, on.forbidDDL = on.name+"-without-ddl", true
+	return on
+}
+
+// installFunctions lets an old client claim a shard first, and then a new one, which upgrades the functions if it may.
+func (r *rig) installFunctions(s *shards.Shard, old, current client) {
+	require.NoError(r.t, old.open(r, func(string) {}).write(s, func() {}))
+	if !r.isPostgres() {
+		return
+	}
+	const holds = "SELECT count(*) FROM pg_proc WHERE proname LIKE 'weir_shard_hold%'"
+	require.Equal(r.t, 1, r.number(holds))
+	require.NoError(r.t, current.open(r, func(string) {}).write(s, func() {}))
+	require.Equal(r.t, r.forbidDDL, r.number(holds) == 1)
 }
 
 // The nightly run has the other databases and isolation levels.

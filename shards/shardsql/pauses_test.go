@@ -51,9 +51,12 @@ func pauseEverywhere(t *testing.T, s setup, c fenceCase) iter.Seq[outcome] {
 	}
 	successors, _ := r.own("new", offset+count)
 	successors = successors[offset:]
-	p := &pauses{rig: r, event: c.event, probe: r.pool(1)}
+	p := &pauses{rig: r, event: c.event, before: c.before, probe: r.pool(1)}
 	p.stale = cmp.Or(c.stale, &s.client).open(r, p.reach)
 	p.successor = cmp.Or(c.successor, &s.client).open(r, func(string) {})
+	if c.installer != nil {
+		r.installFunctions(stale[0], *c.installer, s.client)
+	}
 	require.NoError(t, p.stale.write(stale[0], func() {})) // creates the tables
 	return func(yield func(outcome) bool) {
 		for point := 1; point < count; point++ {
@@ -98,6 +101,7 @@ func newRigFor(t *testing.T, on target, c fenceCase) *rig {
 type pauses struct {
 	*rig
 	event            event
+	before           func(*rig) (await func())
 	stale, successor transactor
 	probe            *sql.DB
 
@@ -134,6 +138,9 @@ func (p *pauses) run(point int, stale, successor *shards.Shard) (o outcome) {
 	staleRows := fmt.Sprint("SELECT count(*) FROM writes WHERE token = ", stale.Token())
 	if p.event != nil { // the pauses in a claim have their own cases
 		require.NoError(p.t, p.stale(stale, func(fencedTx) {}))
+	}
+	if p.before != nil {
+		defer p.before(p.rig)()
 	}
 	var takeover sync.WaitGroup
 	p.arm(point, func(where string) {

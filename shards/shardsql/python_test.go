@@ -31,7 +31,7 @@ type pythonPackage struct {
 	t           *testing.T
 	interpreter string
 	source      string
-	released    bool
+	release     string // empty for this tree
 	mu          sync.Mutex
 	idle        []*pythonOwner
 }
@@ -56,7 +56,7 @@ func releasedPythonPackage(t *testing.T, version string) *pythonPackage {
 	}
 	require.NoError(t, exec.Command("tar", "-xf", archive, "-C", tree).Run())
 	p := newPythonPackage(t, tree)
-	p.released = true
+	p.release = version
 	return p
 }
 
@@ -80,8 +80,8 @@ func (p *pythonPackage) client(driver, layer string) client {
 			address = r.relayed(reach).URL()
 		}
 		owner := p.borrow(r.t)
-		owner.t, owner.reach = r.t, reach
-		require.NoError(r.t, owner.request("open", driver, layer, address, r.isolation, r.parallel && !p.released, r.idleTimeout.Seconds()))
+		owner.t, owner.reach, owner.forbidDDL = r.t, reach, r.forbidDDL && p.release == ""
+		require.NoError(r.t, owner.request("open", driver, layer, address, r.isolation, r.parallel && p.release != "0.4.0", r.idleTimeout.Seconds()))
 		return owner.transact
 	}}
 }
@@ -123,6 +123,7 @@ type pythonOwner struct {
 	requests  *json.Encoder
 	responses *json.Decoder
 	reach     func(where string)
+	forbidDDL bool
 }
 
 func (o *pythonOwner) request(words ...any) error {
@@ -143,7 +144,7 @@ func (o *pythonOwner) request(words ...any) error {
 }
 
 func (o *pythonOwner) transact(s *shards.Shard, fn func(fencedTx)) error {
-	if err := o.request("begin", (*worker.Shard)(s).Incarnation().Cluster, s.Name(), s.Count(), s.Token()); err != nil {
+	if err := o.request("begin", (*worker.Shard)(s).Incarnation().Cluster, s.Name(), s.Count(), s.Token(), o.forbidDDL); err != nil {
 		return err
 	}
 	fn(fencedTx{

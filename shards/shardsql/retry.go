@@ -50,7 +50,7 @@ func (c *call) mayHaveIdled(err error) bool {
 
 // retriable reports whether the attempt has certainly not committed, and another could.
 func (a attempt) retriable(dialect sqlfence.Dialect, err error) bool {
-	for _, final := range []error{ErrCommitUnknown, shards.ErrNotOwner, sqlfence.ErrUnavailable, errClaimBlocked, context.Canceled} {
+	for _, final := range []error{ErrCommitUnknown, shards.ErrNotOwner, sqlfence.ErrUnavailable, sqlfence.ErrCursorLost, errClaimBlocked, context.Canceled} {
 		if errors.Is(err, final) {
 			return false
 		}
@@ -60,6 +60,9 @@ func (a attempt) retriable(dialect sqlfence.Dialect, err error) bool {
 	}
 	if errors.Is(err, ErrRolledBack) {
 		return dialect == sqlfence.MySQL // there the ignored error was nearly always a deadlock, and elsewhere it can be any
+	}
+	if !a.called && sqlfence.IsReadOnly(err) { // the next connection may lead to a new primary
+		return true
 	}
 	if class := dialect.Classify(err); class != sqlfence.Unclassified {
 		return class != sqlfence.Refused

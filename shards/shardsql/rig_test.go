@@ -49,6 +49,7 @@ type target struct {
 	parallel  bool
 	// idleTimeout is normally off there, so that it cannot hide a claim that fails to terminate a session.
 	idleTimeout time.Duration
+	forbidDDL   bool
 }
 
 var (
@@ -71,11 +72,12 @@ func (on target) isPostgres() bool { return !on.isSQLite() && !on.isMySQL() }
 type rig struct {
 	*shardstest.Cluster
 	target
-	t       *testing.T
-	dialect sqltoken.Dialect
-	at      database.Database
-	file    string
-	db      *sql.DB
+	t          *testing.T
+	dialect    sqltoken.Dialect
+	at         database.Database
+	serverPort int // differs from that of at behind a pooler
+	file       string
+	db         *sql.DB
 }
 
 func eachDatabase(t *testing.T, test func(*testing.T, *rig)) { each(t, targets, test) }
@@ -100,7 +102,7 @@ func newRig(t *testing.T, on target) *rig {
 }
 
 func newRigAt(t *testing.T, on target, at database.Database) *rig {
-	r := &rig{t: t, target: on, at: at, dialect: sqltoken.PostgreSQL()}
+	r := &rig{t: t, target: on, at: at, serverPort: at.Port, dialect: sqltoken.PostgreSQL()}
 	switch {
 	case on.isSQLite():
 		r.dialect, r.file = sqltoken.SQLite(), filepath.Join(t.TempDir(), "db")
@@ -175,7 +177,7 @@ func insert(tx *sql.Tx, s *shards.Shard) error {
 // its clock has stopped. Only the database can then reject it.
 func (r *rig) worker(name string, count int) (next func() *shards.Shard, depose func()) {
 	config := r.Config(shards.Config{Group: "g", Count: count, Name: name, Lease: fence.MaxLease, Logger: hclog.NewNullLogger()})
-	config.Resizable = true
+	config.Resizable, config.ForbidDDL = true, r.forbidDDL
 	connected, partition := context.WithCancel(context.Background())
 	clk := &stoppableClock{Clock: config.Clock}
 	config.Clock = clk

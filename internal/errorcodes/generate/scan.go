@@ -17,7 +17,7 @@ var (
 	product    = regexp.MustCompile(`^(\.|api|cmd|dispatcher|fence|fsm|internal|raftnode|shards)(/|$)`)
 	notProduct = regexp.MustCompile(`/(weirv1|testdata|sinktest|simulate|scenario|errorcodes)$`)
 	// In these packages, a single upper-case word is an SQL keyword.
-	sqlPackage = regexp.MustCompile(`^(dispatcher/(schema|sink|source)|fence/sqltoken|internal/replication/(changelog|replica|verify))/`)
+	sqlPackage = regexp.MustCompile(`^(dispatcher/(schema|sink|source)|fence/sqltoken|internal/replication/(changelog|replica|verify)|shards/internal/sqlfence)/`)
 
 	// A literal is "CODE" or "CODE: message".
 	codeLiteral = regexp.MustCompile("^[\"`]([A-Z][A-Z0-9_]{3,})([\"`]$|: )")

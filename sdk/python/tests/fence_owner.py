@@ -2,7 +2,7 @@
 
 Each line of input is a JSON array: a method of Owner and its arguments. The response is {} or {"error": ...}. SQLite
 has no network on which the test could pause it, so {"reached": ...} precedes each statement and waits for a line.
-This also runs with the package of release 0.4.0.
+This also runs with the packages of releases 0.4.0 and 0.5.0.
 """
 
 import asyncio
@@ -85,8 +85,8 @@ class Owner:
             self.db = weir.sqlalchemy.Database(engine, idle_timeout=idle_timeout, **options)
             self.close = engine.dispose
 
-    def begin(self, cluster, name, count, token):
-        shard = self.shards.setdefault(token, made_up_shard("g", token, name, count, cluster))
+    def begin(self, cluster, name, count, token, forbid_ddl):
+        shard = self.shards.setdefault(token, made_up_shard("g", token, name, count, cluster, forbid_ddl=forbid_ddl))
         self.block = ExitStack()
         enter = self.db.session if self.layer == "session" else self.db.transaction
         self.handle = self.block.enter_context(enter(shard))
@@ -223,8 +223,8 @@ class AsyncOwner:
             self.db = weir.sqlalchemy.AsyncDatabase(engine, idle_timeout=idle_timeout)
             self.close = engine.dispose
 
-    async def begin(self, cluster, name, count, token):
-        shard = self.shards.setdefault(token, made_up_shard("g", token, name, count, cluster))
+    async def begin(self, cluster, name, count, token, forbid_ddl):
+        shard = self.shards.setdefault(token, made_up_shard("g", token, name, count, cluster, forbid_ddl=forbid_ddl))
         self.block = AsyncExitStack()
         enter = self.db.session if self.layer == "session" else self.db.transaction
         self.handle = await self.block.enter_async_context(enter(shard))

@@ -3,6 +3,7 @@
 import itertools
 import random
 import threading
+import time
 from contextlib import suppress
 from pathlib import Path
 
@@ -14,6 +15,7 @@ import weir.sql
 import weir.sqlalchemy
 from weir._sql import cursor_statements, polling
 from weir._sql.positions import Inherited
+from weir.testing import eventually
 
 
 class Killed(Exception):
@@ -170,3 +172,83 @@ def test_a_signal_during_a_poll_ends_the_next_wait(monkeypatch, name, count, has
         polling.repeat(shard, lambda: next(steps)(), 60, waker)
     assert ended == [True, False, True, True]
     assert not waker._pollers
+
+
+def test_a_lost_cursor_is_an_error_until_it_is_started_again_on_purpose(store):
+    shard = store.shard(1, "0", 1)
+    consume_batch(store, shard, 2)
+    store.plain(f"DELETE FROM weir_shard_cursor WHERE group_name = '{store.group}'")
+    with pytest.raises(weir.WeirError, match="SHARD_CURSOR_LOST") as lost:
+        consume_batch(store, shard, 2)
+    store.plain(f"DELETE FROM {store.table}")
+    store.plain(lost.value.message.partition(" run: ")[2])
+    consume_batch(store, shard, 2)
+    assert store.values() == [1, 2]
+
+
+@pytest.mark.parametrize("store", ["sqlite3"], indirect=True)
+def test_a_new_shard_hides_no_loss_and_a_backup_of_release_050_is_none(store):
+    old, new = store.shard(1, "old", 0), store.shard(1, "new", 0)
+    store.plain(cursor_statements.TABLE.replace("${text}", "TEXT"))
+    backup = f"INSERT INTO weir_shard_cursor VALUES ('{store.group}', 'c', 0, 'old', 0, 1)"
+    store.plain(backup)
+    consume_batch(store, old, 2)
+    store.plain("DROP TABLE weir_shard_cursor")
+    consume_batch(store, new, 0)
+    with pytest.raises(weir.WeirError, match="SHARD_CURSOR_LOST"):
+        consume_batch(store, old, 2)
+    for statement in ("DELETE FROM weir_shard_cursor", f"DELETE FROM {store.table}", backup):
+        store.plain(statement)
+    consume_batch(store, old, 3)
+    assert store.values() == [2, 3]
+
+
+@pytest.mark.parametrize("store", ["sqlite3"], indirect=True)
+def test_the_cluster_remembers_a_cursor_beyond_its_tables_and_workers(store, weir_cluster):
+    errors = []
+
+    def handler(shard):
+        try:
+            consume_batch(store, shard, 3)
+        except weir.WeirError as error:
+            errors.append(error.reason)
+        shard.stopping.clear()
+        shard.stopping.wait()
+
+    first = weir_cluster.start(handler, store.group, count=1)
+    eventually(lambda: weir_cluster.owner(store.group, "0"))
+    eventually(lambda: "sqlite.c=" in str(weir_cluster.command("group", "shards", store.group)))
+    first.stop()
+    for table in ("weir_shard_cursor", "weir_shard_fence", "weir_shard_fence_lock"):
+        store.plain(f"DROP TABLE {table}")
+    weir_cluster.start(handler, store.group, count=1)
+    assert eventually(lambda: errors) == ["SHARD_CURSOR_LOST"]
+    assert store.plain("SELECT name FROM sqlite_master WHERE name = 'weir_shard_cursor'") == []
+
+
+@pytest.mark.parametrize("store", ["sqlite3"], indirect=True)
+def test_forbid_ddl_covers_the_cursor(store, weir_cluster):
+    store.write(store.shard(1, "other", 0, cluster="another"), 0)
+    store.plain("DELETE FROM weir_shard_fence")
+    weir_cluster.command("group", "create", store.group, "--shards", "1")
+    weir_cluster.start(lambda shard: consume_batch(store, shard, 1), store.group, forbid_ddl=True)
+    eventually(lambda: "run no DDL" in str(weir_cluster.command("group", "shards", store.group)))
+    assert store.plain("SELECT name FROM sqlite_master WHERE name = 'weir_shard_cursor'") == []
+
+
+@pytest.mark.parametrize("store", ["sqlite3"], indirect=True)
+def test_a_cursor_that_cannot_advance_backs_off(store):
+    shard = store.shard(1, "0", 1)
+    consume_batch(store, shard, 1)
+    store.plain("CREATE TRIGGER hide BEFORE UPDATE ON weir_shard_cursor BEGIN SELECT RAISE(IGNORE); END")
+    calls = []
+
+    def batch(tx, cursor):
+        cursor.take(2, (0, 2))
+        calls.append(time.monotonic())
+        if len(calls) == 6:
+            shard.stopping.set()
+
+    shard.stopping.clear()
+    store.db.consume(shard, "c", batch)
+    assert calls[-1] - calls[0] > 0.15, "five pauses, which double from at least 5 ms"

@@ -88,12 +88,29 @@ def test_an_engine_confirms_from_a_new_snapshot_each_time(store):
     engine.dispose()
 
 
+def test_a_confirmation_notices_a_successor_whose_claim_waits(store):
+    reasons = claimed(store.db, store.shard(1))
+    store.plain(f"UPDATE weir_shard_fence SET epoch = 2 WHERE table_name = '{store.group}:2/0'")
+    assert reasons() == ["FENCED"]
+
+
+@pytest.mark.parametrize("store", ["psycopg2", "psycopg"], indirect=True)
+def test_a_worker_leaves_its_connections_to_a_read_only_server(store):
+    """A connection's own setting stands for the old server, so that a new connection finds a writable one."""
+    first, second = store.shard(1), store.shard(1, "1")
+    for value, shard in enumerate([first, second]):  # a hold, and then a claim
+        store.db.run(first, lambda cursor: cursor.execute("SET default_transaction_read_only = on"))
+        store.write(shard, value)
+    assert store.values() == [0, 1]
+
+
 def test_a_replica_confirms_nothing(store, monkeypatch):
     """The server is shared with other tests, so this negates the condition instead of making it read-only."""
     shard = store.shard(1)
     reasons = claimed(store.db, shard)
     dialect = store.db._unfenced(shard, type)
-    monkeypatch.setattr(dialect, "is_replica", f"NOT ({dialect.is_replica})")
+    monkeypatch.setattr(dialect, "server_is_read_only", f"NOT ({dialect.server_is_read_only})")
+    store.db._state(shard).owner.values.clear()
     with pytest.raises(weir.WeirError, match="replica"):
         reasons()
     shard.check()

@@ -142,7 +142,7 @@ func (s *store) afterHold(b *testing.B, fn work) work {
 	var token int64
 	require.NoError(b, s.db.QueryRow(ownerRow).Scan(&row, &cluster, &token))
 	return func(ctx context.Context, tx *sql.Tx) error {
-		if _, err := tx.ExecContext(ctx, "SELECT 1 WHERE weir_shard_hold($1, $2, $3, $4)", row, cluster, token, "11000"); err != nil {
+		if _, err := tx.ExecContext(ctx, "SELECT weir_shard_hold_v2($1, $2, $3, $4)", row, cluster, token, "11000"); err != nil {
 			return err
 		}
 		return fn(ctx, tx)

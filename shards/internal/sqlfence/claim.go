@@ -3,7 +3,6 @@ package sqlfence
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 	"slices"
 )
@@ -137,17 +136,13 @@ func (s store) readOrCreate(ctx context.Context, condition string) ([]Row, error
 	var create error
 	for _, statement := range s.Dialect.schema() {
 		// In PostgreSQL, the loser of a race to create a table gets an error, so only the next read decides.
-		create = s.exec(ctx, statement, nil)
+		create = s.define(ctx, statement)
 	}
 	if s.Dialect.Classify(create) == Conflict {
 		return nil, create
 	}
 	rows, err = s.read(ctx, condition)
-	if s.Dialect.Classify(err) == Refused {
-		return nil, fmt.Errorf("%w: this account can neither read nor create the table %s; create it and grant access as in "+
-			"docs/reference/sql-fence.md: %w", ErrUnavailable, Table, errors.Join(err, create))
-	}
-	return rows, err
+	return rows, s.explainUnreadable(Table, err, create)
 }
 
 // publish stores the owner's token in the rows, in their order.

@@ -18,16 +18,22 @@ type Cursor struct {
 	Stored Position
 	// Inherited cannot change while the owner can commit, because its claim has fenced every writer of those rows.
 	Inherited Positions
+	// Origin tells this cursor from one of the same name that was created after its loss.
+	Origin string
 
 	lowest Position // of Inherited
 	owner  *Owner
 	name   string
 }
 
-// OpenCursor reads a cursor after the owner's claim. It needs no fence, because it writes only a row that says that nothing is handled.
-func (o *Owner) OpenCursor(ctx context.Context, conn *sql.Conn, name string) (*Cursor, error) {
-	c := &Cursor{owner: o, name: name, Inherited: Positions{}}
-	err := o.WithClaimer(ctx, conn, func(Claimer) error { // each statement then commits by itself
+// OpenCursor reads a cursor after the owner's claim. It needs no fence, because it writes only rows that say that nothing is handled.
+// origin is that of the cursor when the shard last used it, or empty for a first use.
+func (o *Owner) OpenCursor(ctx context.Context, conn *sql.Conn, name, origin string) (*Cursor, error) {
+	c := &Cursor{owner: o, name: name, Origin: origin, Inherited: Positions{}}
+	err := o.WithClaimer(ctx, conn, func(claimer Claimer) error { // each statement then commits by itself
+		if err := c.findOrigin(ctx, claimer.store); err != nil {
+			return err
+		}
 		if err := c.readOwn(ctx, conn); err != nil || o.Modulus == 0 {
 			return err
 		}
@@ -52,7 +58,8 @@ func (c *Cursor) Start() Position {
 // would overlook the events before its remembered position.
 func (c *Cursor) Verify(ctx context.Context, tx Tx) error {
 	statement := c.owner.expand(cursorRead+cursorUnchanged, c.ownValues())
-	if std, ok := tx.(StdTx); ok { // only PostgreSQL's Exec counts selected rows
+	// Only PostgreSQL's Exec counts selected rows. It needs that too, because pgx would prepare and keep a query for each position.
+	if std, ok := tx.(StdTx); ok && c.owner.Dialect != PostgreSQL {
 		rows, err := query(ctx, std.Tx, statement, (*cursorRow).fields)
 		return unmoved(int64(len(rows)), err)
 	}
@@ -96,39 +103,26 @@ func (c *Cursor) read(ctx context.Context, conn *sql.Conn, which values) ([]curs
 	return query(ctx, conn, c.owner.expand(cursorRead, which), (*cursorRow).fields)
 }
 
-// readOwn creates the table and the row only if they are missing, so that an account needs no privilege for DDL.
+// readOwn inserts the shard's row if it is missing.
 func (c *Cursor) readOwn(ctx context.Context, conn *sql.Conn) error {
-	dialect := c.owner.Dialect
-	table, text, unlessPresent := cursorTable, "text", " ON CONFLICT DO NOTHING"
-	if dialect == MySQL {
-		table, text, unlessPresent = cursorTable+cursorMySQLOptions, cursorMySQLText, " ON DUPLICATE KEY UPDATE last_id = last_id"
-	}
-	table = c.owner.expand(table, values{"text": text})
-	if dialect == PostgreSQL { // accounts with schemas of their own would otherwise share the fence, but not the cursor
-		table = c.owner.expand(cursorBesideFence, values{"create": table})
-	}
 	rows, err := c.read(ctx, conn, c.ownValues())
 	if err != nil {
-		// PostgreSQL can reject one of two concurrent creations, so the next read decides.
-		_, creation := conn.ExecContext(ctx, table)
-		rows, err = c.read(ctx, conn, c.ownValues())
-		if err != nil {
-			return c.explainUnreadable(errors.Join(creation, err))
-		}
-	}
-	if len(rows) > 0 {
-		c.Stored = rows[0].at
-		return nil
-	}
-	_, err = conn.ExecContext(ctx, c.owner.expand(cursorInsert+unlessPresent, c.ownValues()))
-	return err
-}
-
-func (c *Cursor) explainUnreadable(err error) error {
-	if c.owner.Dialect.Classify(err) != Refused {
 		return err
 	}
-	return fmt.Errorf("%w: cannot read or create weir_shard_cursor; create it, and grant SELECT, INSERT and UPDATE on it: %w", ErrUnavailable, err)
+	if len(rows) == 0 {
+		return c.insert(ctx, conn, c.ownValues())
+	}
+	c.Stored = rows[0].at
+	return nil
+}
+
+func (c *Cursor) insert(ctx context.Context, conn *sql.Conn, which values) error {
+	unlessPresent := " ON CONFLICT DO NOTHING"
+	if c.owner.Dialect == MySQL {
+		unlessPresent = " ON DUPLICATE KEY UPDATE last_id = last_id"
+	}
+	_, err := conn.ExecContext(ctx, c.owner.expand(cursorInsert+unlessPresent, which))
+	return err
 }
 
 // inherit jumps from one count to the next in the index, and so reads no row of an unrelated shard.

@@ -8,8 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-
-	"github.com/weir-project/weir/fence/sqltoken"
 )
 
 // Table has the rows of all groups.
@@ -24,6 +22,11 @@ const (
 	MySQL
 	SQLite
 )
+
+// String returns the name that `weir sql ddl` takes. The cluster's lists of cursors store it.
+func (d Dialect) String() string {
+	return map[Dialect]string{PostgreSQL: "postgresql", MySQL: "mysql", SQLite: "sqlite"}[d]
+}
 
 // Detect queries the database, because tracing libraries wrap drivers and so hide their types.
 func Detect(ctx context.Context, db *sql.DB) (Dialect, error) {
@@ -41,23 +44,6 @@ func Detect(ctx context.Context, db *sql.DB) (Dialect, error) {
 	default:
 		return 0, fmt.Errorf("%w: the database is %q; use PostgreSQL, MySQL, MariaDB or SQLite", ErrUnavailable, version)
 	}
-}
-
-// schema returns the statements that create the tables. They are those of a sink's fence, under other names.
-func (d Dialect) schema() []string {
-	var statements []string
-	switch d {
-	case PostgreSQL:
-		statements = sqltoken.PostgreSQL().Schema
-	case MySQL:
-		statements = sqltoken.MySQL().Schema
-	case SQLite:
-		statements = sqltoken.SQLite().Schema
-	}
-	for i := range statements {
-		statements[i] = strings.ReplaceAll(statements[i], sqltoken.FenceTable, Table)
-	}
-	return statements
 }
 
 // literal quotes text. The fence avoids parameters, because many drivers prepare such a statement in a round trip of its own, after
@@ -113,7 +99,7 @@ func query[T any](ctx context.Context, q querier, statement string, fields func(
 
 func column[T any](value *T) []any { return []any{value} }
 
-// discard keeps a connection whose settings could not be restored from returning to the application's pool.
-func discard(conn *sql.Conn) {
+// Discard keeps a connection from returning to the application's pool.
+func Discard(conn *sql.Conn) {
 	_ = conn.Raw(func(any) error { return driver.ErrBadConn })
 }

@@ -14,6 +14,8 @@ var (
 	ErrUnavailable = errors.New("SHARD_FENCE_UNAVAILABLE")
 	// ErrClaimLost means that the owner row has gone back to a lower token, or is missing.
 	ErrClaimLost = errors.New("the database no longer has this owner's claim")
+	// ErrObjectMissing means that the database cannot find the fence's table or function, which only a new claim creates again.
+	ErrObjectMissing = errors.New("the fence's table or function is missing")
 	// ErrNotHeld means that a transaction has not found its token in the owner row, or has given up waiting for that row.
 	ErrNotHeld = errors.New("SHARD_DATABASE_WAIT: another transaction of the shard holds its row in " + Table + "; shorten the shard's transactions")
 	// ErrRolledBack means that the function has ignored the error with which the database ended its transaction.
@@ -22,6 +24,8 @@ var (
 	// ErrCommitUnknown means that the transaction may or may not have committed.
 	ErrCommitUnknown = errors.New("SHARD_COMMIT_UNKNOWN")
 )
+
+var errReadOnly = errors.New("the server is read-only, like a replica or a former primary, so it may be an outdated copy; connect to the primary")
 
 // CommitUnknown wraps the cause of an unknown outcome.
 func CommitUnknown(cause error) error {
@@ -84,6 +88,23 @@ func (d Dialect) NeedsRepair(err error) bool {
 	// Syntax, a missing column, table or routine; four kinds of missing privilege; a full disk or table; and a read-only server.
 	number, _ := numberField(err, "Number")
 	return oneOf(number, 1064, 1054, 1146, 1305, 1044, 1142, 1143, 1227, 1021, 1114, 1290)
+}
+
+// IsReadOnly reports whether the session accepts no writes. A SQLite file is not counted, because another connection would not help.
+func IsReadOnly(err error) bool {
+	// MySQL's codes are for read_only, transaction_read_only and innodb_read_only.
+	number, _ := numberField(err, "Number")
+	return errors.Is(err, errReadOnly) || sqlState(err) == "25006" || oneOf(number, 1290, 1792, 1836)
+}
+
+// isMissingTable is for the errors of this package's own statements, because SQLite has only its general code for a missing table.
+func (d Dialect) isMissingTable(err error) bool {
+	if d == SQLite {
+		code, _ := sqliteCode(err)
+		return code == 1
+	}
+	number, _ := numberField(err, "Number")
+	return number == 1146 || sqlState(err) == "42P01"
 }
 
 // IsDuplicate reports a violated unique constraint, by which applications recognize work that is already done.

@@ -112,7 +112,7 @@ func (g *mysqlGuard) disconnect(ctx context.Context) {
 	_ = g.exec(ctx, "ROLLBACK AND NO CHAIN RELEASE")
 	_ = g.tx.Rollback(ctx)
 	if g.tx.Conn != nil {
-		discard(g.tx.Conn)
+		Discard(g.tx.Conn)
 	}
 }
 
@@ -129,7 +129,7 @@ func (s store) withMySQLSettings(ctx context.Context, fn func() error) error {
 	}
 	err := fn()
 	if failed := s.exec(ctx, restore, nil); failed != nil {
-		discard(s.conn)
+		Discard(s.conn)
 		return errors.Join(err, failed)
 	}
 	return err

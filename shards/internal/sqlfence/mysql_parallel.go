@@ -43,7 +43,11 @@ func (g *parallelGuard) Hold(ctx context.Context, idle time.Duration) error {
 		return err
 	}
 	var found int64
-	err := g.tx.Tx.QueryRowContext(ctx, mysqlHeld).Scan(&found)
+	var readOnly bool // a shared lock succeeds there, unlike the write of the other guard
+	err := g.tx.Tx.QueryRowContext(ctx, g.owner.expandOnce(mysqlHeld, 0, "")).Scan(&found, &readOnly)
+	if readOnly {
+		return errReadOnly
+	}
 	if err := held(found, err); err != nil {
 		return err
 	}

@@ -17,6 +17,8 @@ type Owner struct {
 	Token                  uint64
 	// CachesStatements is set for a driver that runs a statement with parameters in one round trip.
 	CachesStatements bool
+	// ForbidDDL keeps the owner from creating tables and functions.
+	ForbidDDL bool
 	// Slots is shared by all pools of the shard, because they may lead to the same database.
 	Slots *Slots
 
@@ -94,6 +96,8 @@ func (o *Owner) expand(statement string, more values) string {
 			return decimal(o.Token)
 		case "layout":
 			return decimal(layout(o.Modulus))
+		case "read_only":
+			return map[Dialect]string{PostgreSQL: postgresReadOnly, MySQL: mysqlReadOnly, SQLite: "0"}[o.Dialect]
 		case "empty":
 			if o.Dialect == SQLite {
 				return "X''"

@@ -21,11 +21,18 @@ type postgresGuard struct {
 // Hold takes the row's advisory lock, and locks the row itself only where it must. docs/reference/sql-fence.md has the proof.
 func (g postgresGuard) Hold(ctx context.Context, idle time.Duration) error {
 	err := held(g.sendHold(ctx, idle))
-	const undefinedFunction, undefinedTable = "42883", "42P01"
-	if err != nil && oneOf(sqlState(err), undefinedFunction, undefinedTable) { // only a new claim creates them again
-		return fmt.Errorf("%w: %w", ErrClaimLost, err)
+	if err == nil {
+		return nil
 	}
-	return err
+	const notHeld, undefinedFunction, undefinedTable, undefinedSchema = "WR001", "42883", "42P01", "3F000"
+	switch sqlState(err) {
+	case notHeld:
+		return ErrNotHeld
+	case undefinedFunction, undefinedTable, undefinedSchema:
+		return fmt.Errorf("%w: %w", ErrObjectMissing, err)
+	default:
+		return err
+	}
 }
 
 func (g postgresGuard) sendHold(ctx context.Context, idle time.Duration) (int64, error) {
@@ -69,8 +76,8 @@ func (g postgresGuard) Commit(ctx context.Context) error {
 	return fmt.Errorf("commit: %w", err)
 }
 
-// UseFunctions follows a complete claim. It makes the owner's transactions use the fence's functions, and installs those if necessary.
-// If it cannot, it returns the obstacle, and the transactions lock the owner row instead.
+// UseFunctions follows a complete claim. It makes the owner's transactions use the fence's functions, and installs or upgrades those if
+// necessary. If it cannot, it returns the obstacle, and the transactions lock the owner row instead.
 func (c Claimer) UseFunctions(ctx context.Context) (obstacle string, err error) {
 	s := c.store
 	if s.Dialect != PostgreSQL {
@@ -84,7 +91,8 @@ func (c Claimer) UseFunctions(ctx context.Context) (obstacle string, err error) 
 	if !mayInstall {
 		return "this account does not own the table, or may not create functions", nil
 	}
-	_, failure := s.conn.ExecContext(ctx, postgresInstall) // another claim may succeed instead, so only the probe decides
+	// The statements of one string share a transaction, and so the timeout. Another claim may succeed instead, so only the probe decides.
+	failure := s.define(ctx, postgresBrieflyWait+postgresInstall)
 	if err := probe(); err != nil || s.byFunction {
 		return "", err
 	}

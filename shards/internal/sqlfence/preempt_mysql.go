@@ -64,7 +64,7 @@ func (s store) preemptByMark(ctx context.Context, row Row) (Blocker, error) {
 		statement := s.expand(mysqlReadMark, values{"row": MySQL.literal(row.Name), "epoch": decimal(row.Token)})
 		found, err := query(ctx, s.conn, statement, func(m *mark) []any { return []any{&m.session, &m.nonce} })
 		if err != nil {
-			discard(s.conn) // it may still have the isolation level
+			Discard(s.conn) // it may still have the isolation level
 			return Blocker{}, err
 		}
 		if len(found) == 0 {

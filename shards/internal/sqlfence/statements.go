@@ -19,7 +19,7 @@ VALUES (${row}, ${empty}, ${token}, 0, ${cluster}, ${group}, ${layout}, '0', 0, 
 )
 
 // readClaims is the statement of a confirmation.
-const readClaims = `SELECT table_name, epoch, claim, cluster, session, ${replica} FROM weir_shard_fence
+const readClaims = `SELECT table_name, epoch, claim, cluster, session, ${read_only} FROM weir_shard_fence
 WHERE table_name IN (${rows}) OR (claim = 0 OR epoch > ${below})
   AND (table_name >= ${from} AND table_name < ${own_from} OR table_name >= ${own_to} AND table_name < ${to})`
 
@@ -34,38 +34,51 @@ const (
   FROM (SELECT table_name, tableoid FROM weir_shard_fence
     WHERE table_name IN (${rows}) AND ${condition} FOR UPDATE SKIP LOCKED) AS unlocked))`
 
+	postgresReadOnly = `pg_is_in_recovery() OR current_setting('default_transaction_read_only') = 'on'`
+
 	postgresProbe = `SELECT
-  coalesce(has_function_privilege(to_regprocedure('weir_shard_hold(text, text, bigint, text)'), 'EXECUTE'), false)
-    AND EXISTS (SELECT FROM pg_trigger WHERE tgrelid = c.oid AND tgname = 'weir_shard_exclude' AND tgenabled = 'A')
+  EXISTS (SELECT FROM pg_proc WHERE oid = to_regprocedure('weir_shard_hold_v2(text, text, bigint, text)')
+    AND has_function_privilege(oid, 'EXECUTE') AND strpos(prosrc, format('LOCK %s.', relnamespace::regnamespace)) > 0)
+  AND EXISTS (SELECT FROM pg_trigger WHERE tgrelid = c.oid AND tgname = 'weir_shard_exclude' AND tgenabled = 'A')
     AS installed,
   pg_has_role(relowner, 'USAGE') AND has_schema_privilege(relnamespace, 'CREATE') AS may_install
 FROM pg_class c WHERE oid = 'weir_shard_fence'::regclass`
 
-	postgresInstall = `DO $install$ BEGIN
-SET LOCAL lock_timeout = '1s';
-PERFORM set_config('search_path', relnamespace::regnamespace::text, true) FROM pg_class
-WHERE oid = 'weir_shard_fence'::regclass;
-LOCK weir_shard_fence IN SHARE ROW EXCLUSIVE MODE;
+	postgresBrieflyWait = `SELECT set_config('lock_timeout', '1s', true);`
 
-CREATE OR REPLACE FUNCTION weir_shard_hold(owner_row text, own_cluster text, token bigint, idle text)
-RETURNS boolean LANGUAGE plpgsql VOLATILE AS $$
+	postgresInstall = `DO $install$
+DECLARE
+  home text := (SELECT relnamespace::regnamespace FROM pg_class WHERE oid = 'weir_shard_fence'::regclass);
+  keeper text := (SELECT relowner::regrole FROM pg_class WHERE oid = 'weir_shard_fence'::regclass);
+  of_hold text := 'owner_row text, own_cluster text, token bigint, idle text';
+  f record;
+
+  hold text := format($hold$
 DECLARE ignored text;
 BEGIN
+  IF pg_is_in_recovery() OR current_setting('default_transaction_read_only') = 'on' THEN
+    RAISE read_only_sql_transaction USING MESSAGE = 'the server is read-only, so it may be an outdated copy';
+  END IF;
   IF idle <> '' THEN
     ignored := set_config('idle_in_transaction_session_timeout', idle, true);
   END IF;
-  ignored := pg_advisory_xact_lock_shared(hashtextextended(owner_row, 'weir_shard_fence'::regclass::oid::bigint));
-  IF current_setting('transaction_isolation') = 'read committed' AND NOT pg_is_in_recovery() THEN
-    PERFORM FROM weir_shard_fence WHERE table_name = owner_row AND start_key = ''
+  LOCK %1$s IN ACCESS SHARE MODE;
+  ignored := pg_advisory_xact_lock_shared(hashtextextended(owner_row, to_regclass(%1$L)::oid::bigint));
+  IF current_setting('transaction_isolation') = 'read committed' THEN
+    PERFORM FROM %1$s WHERE table_name = owner_row AND start_key = ''
       AND cluster = own_cluster AND epoch = token AND claim = 0 AND released = 0;
   ELSE
-    PERFORM FROM weir_shard_fence WHERE table_name = owner_row AND start_key = ''
+    PERFORM FROM %1$s WHERE table_name = owner_row AND start_key = ''
       AND cluster = own_cluster AND epoch = token AND claim = 0 AND released = 0 FOR SHARE;
-  END IF;
-  RETURN FOUND;
-END $$;
+  END IF;$hold$, home || '.weir_shard_fence');
 
-CREATE OR REPLACE FUNCTION weir_shard_exclude() RETURNS trigger LANGUAGE plpgsql AS $$
+  reject text := $reject$
+  IF NOT FOUND THEN
+    RAISE SQLSTATE 'WR001' USING MESSAGE = 'the row of this shard in weir_shard_fence does not have this token';
+  END IF;
+END$reject$;
+
+  exclude text := $exclude$
 DECLARE key bigint := hashtextextended(OLD.table_name, TG_RELID::bigint);
 BEGIN
   IF OLD.table_name ~ '^[^:]*/' AND NOT pg_try_advisory_xact_lock(key) THEN
@@ -74,34 +87,50 @@ BEGIN
     END IF;
     BEGIN
       PERFORM pg_terminate_backend(holder.pid) FROM pg_locks holder, pg_locks own
-      WHERE own.pid = pg_backend_pid() AND own.relation = to_regclass('weir_shard_fence_lock')
+      WHERE own.pid = pg_backend_pid() AND own.relation = to_regclass(TG_RELID::regclass || '_lock')
         AND own.mode = 'RowShareLock' AND holder.database = own.database AND holder.locktype = 'advisory'
-        AND holder.objsubid = 1 AND (holder.classid::bigint << 32 | holder.objid::bigint) = key;
+        AND holder.mode = 'ShareLock' AND holder.objsubid = 1
+        AND (holder.classid::bigint << 32 | holder.objid::bigint) = key;
     EXCEPTION WHEN insufficient_privilege THEN
     END;
     PERFORM pg_advisory_xact_lock(key);
   END IF;
   RETURN CASE TG_OP WHEN 'DELETE' THEN OLD ELSE NEW END;
-END $$;
-
-IF NOT EXISTS (SELECT FROM pg_trigger WHERE tgrelid = 'weir_shard_fence'::regclass AND tgname = 'weir_shard_exclude')
-THEN
-  CREATE TRIGGER weir_shard_exclude BEFORE UPDATE OR DELETE ON weir_shard_fence
-  FOR EACH ROW EXECUTE FUNCTION weir_shard_exclude();
-END IF;
-ALTER TABLE weir_shard_fence ENABLE ALWAYS TRIGGER weir_shard_exclude;
+END$exclude$;
+BEGIN
+  LOCK weir_shard_fence IN SHARE ROW EXCLUSIVE MODE;
+  FOR f IN SELECT * FROM (VALUES
+    ('weir_shard_hold_v2', of_hold, 'void', hold || reject),
+    ('weir_shard_hold', of_hold, 'boolean', hold || ' RETURN FOUND; END'),
+    ('weir_shard_exclude', '', 'trigger', exclude)
+  ) AS functions (name, parameters, result, body)
+  LOOP
+    EXECUTE format('CREATE OR REPLACE FUNCTION %s.%s(%s) RETURNS %s LANGUAGE plpgsql VOLATILE AS %L',
+      home, f.name, f.parameters, f.result, f.body);
+    BEGIN
+      EXECUTE format('ALTER FUNCTION %s.%s(%s) OWNER TO %s', home, f.name, f.parameters, keeper);
+    EXCEPTION WHEN insufficient_privilege THEN
+    END;
+  END LOOP;
+  IF NOT EXISTS (SELECT FROM pg_trigger WHERE tgrelid = 'weir_shard_fence'::regclass AND tgname = 'weir_shard_exclude')
+  THEN
+    EXECUTE format('CREATE TRIGGER weir_shard_exclude BEFORE UPDATE OR DELETE ON weir_shard_fence
+      FOR EACH ROW EXECUTE FUNCTION %s.weir_shard_exclude()', home);
+  END IF;
+  ALTER TABLE weir_shard_fence ENABLE ALWAYS TRIGGER weir_shard_exclude;
 END $install$`
 
-	postgresHoldByFunction = `SELECT 1 WHERE weir_shard_hold(${owner_row}, ${cluster}, ${token}, ${idle})`
+	postgresHoldByFunction = `SELECT weir_shard_hold_v2(${owner_row}, ${cluster}, ${token}, ${idle})`
 
-	postgresHoldPrepared = `SELECT 1 WHERE weir_shard_hold($1, $2, $3, $4)`
+	postgresHoldPrepared = `SELECT weir_shard_hold_v2($1, $2, $3, $4)`
 
 	postgresHold = `SELECT pg_try_advisory_xact_lock_shared(hashtextextended(table_name, tableoid::bigint)),
   set_config('idle_in_transaction_session_timeout', ${idle}, true)
 FROM weir_shard_fence WHERE ${own} FOR SHARE`
 
 	postgresFencedSessions = `SELECT pid, virtualtransaction FROM pg_locks
-WHERE locktype = 'advisory' AND objsubid = 1 AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
+WHERE locktype = 'advisory' AND objsubid = 1 AND mode = 'ShareLock' AND granted AND pid IS NOT NULL
+  AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
   AND (classid::bigint << 32 | objid::bigint) = hashtextextended(${row}, 'weir_shard_fence'::regclass::oid::bigint)`
 
 	postgresTerminate = `SELECT pg_terminate_backend(pid) FROM pg_locks WHERE pid = ${pid} AND virtualxid = ${transaction}
@@ -110,6 +139,8 @@ WHERE locktype = 'advisory' AND objsubid = 1 AND database = (SELECT oid FROM pg_
 
 // The statements for MySQL and MariaDB. Without the index hint, a small table would be scanned, which locks the rows of other shards.
 const (
+	mysqlReadOnly = `CAST(@@read_only AS CHAR) NOT IN ('0', 'OFF') OR CAST(@@innodb_read_only AS CHAR) NOT IN ('0', 'OFF')`
+
 	mysqlLockName = `SHA2(CONCAT(CAST(DATABASE() AS BINARY), '/', ${row}, '/', ${epoch}), 256)`
 
 	mysqlUnlockedRows = `SELECT table_name FROM weir_shard_fence FORCE INDEX (PRIMARY)
@@ -133,7 +164,7 @@ WHERE table_name IN (${rows}) AND start_key = '' AND ${condition} AND ${free}`
   autocommit = 0, completion_type = 'RELEASE', wait_timeout = CAST(
     IF(EXISTS (SELECT 1 FROM weir_shard_fence WHERE ${own} LOCK IN SHARE MODE), GREATEST(${idle}, 2), 1) AS UNSIGNED)`
 
-	mysqlHeld = `SELECT @weir_locked <=> 1 AND @@wait_timeout > 1`
+	mysqlHeld = `SELECT @weir_locked <=> 1 AND @@wait_timeout > 1, ${read_only}`
 
 	mysqlSavepoint = `SAVEPOINT weir_fence`
 

@@ -35,6 +35,7 @@ type Shard struct {
 	claims      sync.Map
 	stalls      stalls
 	polls       endedPolls
+	cursors     newCursors
 }
 
 // Work names the shard and its group.

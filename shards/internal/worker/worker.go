@@ -23,6 +23,8 @@ type Worker struct {
 	WarmUp func(context.Context, *fsm.Work) (any, error)
 	// ReportsReady means that a shard counts as running only once its handler has called Shard.Ready.
 	ReportsReady bool
+	// ForbidDDL is for package shardsql.
+	ForbidDDL bool
 	// Store is nil unless the worker asks for failsafe mode.
 	Store *Store
 	// Admit is called before each handler. It may end the worker's context, and the handler is then not called.

@@ -19,6 +19,7 @@ type commands struct {
 
 	Group groupCommands `cmd:"" group:"groups" help:"Manage groups: list, explain and move their shards, and drain their workers."`
 	Run   runCmd        `cmd:"" group:"groups" help:"Run a command as a singleton, or once for each shard that this worker owns."`
+	SQL   sqlGroup      `cmd:"" name:"sql" group:"groups" help:"Print the DDL of the SQL fence, for your own migrations."`
 
 	Changefeed changefeedGroup `cmd:"" group:"replication" help:"Manage changefeeds (replication jobs)."`
 	Table      tableGroup      `cmd:"" group:"replication" help:"Add, copy, drop and list a changefeed's tables."`

@@ -264,7 +264,7 @@ class Incarnation:
 
     def _send(self, session: Session) -> None:
         may_be_early = now() - self._heartbeat_at >= EARLY_HEARTBEAT_GAP
-        if now() >= self._heartbeat_due or (may_be_early and self.placements.have_new_stalls()):
+        if now() >= self._heartbeat_due or (may_be_early and self.placements.have_urgent_news()):
             self._heartbeat_at = now()
             self._heartbeat_due = now() + self.pace.next()
             session.send(pb.SessionRequest(heartbeat=self._heartbeat()))

@@ -40,7 +40,7 @@ class Placement:
     report: pb.PlacementReport | None = None  # not yet acknowledged
     report_due: float = 0.0
     in_running_set: bool = False
-    progress_sent: tuple[int, str, str, bool] | None = None
+    progress_sent: tuple[int, str, str, bool, str] | None = None
     progress_sent_at: float = 0.0
 
     def stop(self, reason: str) -> None:
@@ -56,26 +56,29 @@ class Placement:
         self.report_due = 0.0
         self.ended = report.what != pb.REPORT_KIND_RUNNING
 
-    def has_new_stall(self) -> bool:
-        """Reports whether a stall has begun or ended since the last heartbeat."""
+    def has_urgent_news(self) -> bool:
+        """Reports whether a stall has begun or ended since the last heartbeat, or a new cursor was opened."""
         if not self.runner or not self.in_running_set:
             return False
-        stall = ownership_of(self.runner.shard).report()
-        return (stall.reason if stall else "") != (self.progress_sent[1] if self.progress_sent else "")
+        ownership = ownership_of(self.runner.shard)
+        stall = ownership.report()
+        _, reason, _, _, cursors = self.progress_sent or (0, "", "", False, "")
+        return (stall.reason if stall else "") != reason or ownership.cursors.unrecorded() != cursors
 
     def describe(self, shard: Shard, heartbeat: pb.Heartbeat) -> None:
-        """Adds the load and the stall to a heartbeat, if they have changed."""
+        """Adds the load, the stall and the cursors to a heartbeat, if they have changed."""
         stall = ownership_of(shard).report()
         load = shard.load & MASK
         idle = not load and ownership_of(shard).has_worked
-        state = (load, stall.reason, stall.detail, idle) if stall else (load, "", "", idle)
+        cursors = ownership_of(shard).cursors.unrecorded()
+        state = (load, stall.reason, stall.detail, idle, cursors) if stall else (load, "", "", idle, cursors)
         if state == self.progress_sent:
             return
         self.progress_sent = state
         self.progress_sent_at = now()
         heartbeat.progress.add(
             dispatcher=self.dispatcher, epoch=self.epoch, rows=load, idle=idle, lag_ms=-1, stall_reason=state[1],
-            stall_detail=state[2], state_age_ms=int((now() - stall.since) * 1000) if stall else 0,
+            stall_detail=state[2], state_age_ms=int((now() - stall.since) * 1000) if stall else 0, cursors=cursors,
         )
 
 
@@ -194,7 +197,7 @@ class Placements:
         elif work.shard in self._busy:
             placement.set_report(pb.PlacementReport(what=pb.REPORT_KIND_START_FAILED, reason="CLOSING"))
         elif period.valid(self._tenure.max_write):
-            shard = Shard(work, placement.epoch, Ownership(self._tenure, period, work.changefeed_id))
+            shard = Shard(work, placement.epoch, Ownership(self._tenure, period, work.changefeed_id, work.cursors))
             warm_up = self._warm_ups.adopt(placement.dispatcher, work) if self._warm_ups else None
             placement.runner = Runner(self._handlers, shard, warm_up)
             self._busy.add(work.shard)
@@ -220,8 +223,8 @@ class Placements:
     def pairs(self) -> pb.PairList:
         return pb.PairList(pairs=[pb.Pair(dispatcher=dispatcher, epoch=epoch) for dispatcher, epoch in self._tracked])
 
-    def have_new_stalls(self) -> bool:
-        return any(placement.has_new_stall() for placement in self._tracked.values())
+    def have_urgent_news(self) -> bool:
+        return any(placement.has_urgent_news() for placement in self._tracked.values())
 
     def describe(self, heartbeat: pb.Heartbeat) -> None:
         """Adds the applied orders, the running set, the loads and the stalls to a heartbeat."""

@@ -7,6 +7,7 @@ from contextvars import ContextVar
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
+from weir._cursors import UsedCursors
 from weir._errors import NoLease, NotOwner, clip
 from weir._keys import Keys, parse_predecessors
 from weir._lease import Period, now
@@ -73,6 +74,7 @@ class Tenure:
     progress_deadline: float | None
     wake: Callable[[], None]
     lowest_token: Callable[[], int]
+    forbid_ddl: bool = False
     attachments: dict[Hashable, Any] = field(default_factory=dict, compare=False)
 
 
@@ -82,11 +84,12 @@ class Ownership:
     No method takes a lock, because a forked child would inherit it locked. Each step is atomic in the interpreter.
     """
 
-    def __init__(self, tenure: Tenure, period: Period, group_id: int) -> None:
+    def __init__(self, tenure: Tenure, period: Period, group_id: int, cursors: str = "") -> None:
         self.tenure = tenure
         self.period = period
         self.permit = Permit(period, tenure.lease) if period.limit else None
         self.group_id = group_id
+        self.cursors = UsedCursors(cursors)
         self.is_ready = False
         self.progressed_at: float | None = None
         self.has_worked = False

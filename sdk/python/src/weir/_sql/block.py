@@ -10,7 +10,7 @@ from weir._sql.caught import Caught
 from weir._sql.claim import Claimer
 from weir._sql.cursor import misused
 from weir._sql.dialects import Link
-from weir._sql.failures import CommitUnknown, RolledBack, is_certain
+from weir._sql.failures import CommitUnknown, RolledBack, is_certain, needing_writes
 
 
 def rolled_back(cause: str) -> RolledBack:
@@ -44,7 +44,9 @@ class Block:
 
     def begin(self) -> None:
         self.began = now()
-        if not self._link.hold(self.idle):
+        with needing_writes():
+            held = self._link.hold(self.idle)
+        if not held:
             self._link.rollback()
             with self._link.claiming():
                 raise Claimer(self._link).explain()

@@ -1,13 +1,12 @@
 """Takes a shard's rows from its earlier owners: "Claim" in docs/reference/sql-fence.md."""
 
 import math
-from contextlib import suppress
 
 from weir._errors import NotOwner, WeirError, describe
 from weir._keys import Keys
 from weir._shard import Loss, ownership_of
 from weir._sql import statements as sql
-from weir._sql.dialects import CLAIM_LOST, Link, Row
+from weir._sql.dialects import CLAIM_LOST, Link, Row, unreadable
 from weir._sql.failures import Failure, classify
 
 # How many rows one statement names.
@@ -27,7 +26,7 @@ class Claimer:
         self._shard = link.shard
         self._ownership = ownership_of(link.shard)
         self._token = link.shard.token
-        self._key_row = f"{self._shard.group}:{self._shard.count}/{self._shard.name}"
+        self.key_row = f"{self._shard.group}:{self._shard.count}/{self._shard.name}"
 
     def claim(self) -> list[Row]:
         """Returns the rows that transactions have locked. With none, no earlier owner of a known count can commit."""
@@ -52,15 +51,20 @@ class Claimer:
             return self._ownership.lose(CLAIM_LOST)
         return WeirError("SHARD_DATABASE_WAIT", f"another transaction of the shard holds its row in {sql.TABLE}")
 
-    def stands(self, owner_row: Row | None, key_rows: list[tuple[Keys, Row]]) -> bool:
-        """Reports whether the claim is intact, given the key rows of other counts. If not, it ends the ownership."""
+    def stands(self, rows: dict[str, Row], key_rows: list[tuple[Keys, Row]]) -> bool:
+        """Reports whether the claim is intact, given the key rows of other counts. If not, it ends the ownership.
+
+        The owner's own key row shows a successor whose claim is still waiting. Without it, an owner whose transactions
+        overlap could keep its owner row locked, and so unchanged, for ever.
+        """
+        own = [rows[name] for name in (self._link.owner_row, self.key_row) if name in rows]
         overlaps = [
             row for keys, row in key_rows
             if self._shard.keys.overlaps(keys) and (not row.revoked or row.token > self._token)
         ]
-        if owner_row and self._rejection([owner_row, *overlaps]):
+        if len(own) == 2 and self._rejection([*own, *overlaps]):
             return False
-        if not owner_row or owner_row.token < self._token or overlaps:
+        if len(own) < 2 or any(row.token < self._token for row in own) or overlaps:
             self._ownership.lose(CLAIM_LOST)
             return False
         return True
@@ -84,18 +88,23 @@ class Claimer:
 
     def _read_or_create(self, condition: str) -> list[Row]:
         """Creates the tables only on demand, so that an account without that privilege can use existing ones."""
-        for attempt in range(2):
+        try:
+            return self._read(condition)
+        except Exception as error:
+            if classify(error) != Failure.REFUSED:
+                raise
+        creation = "its creation has succeeded"
+        for statement in self._link.tables:
             try:
-                return self._read(condition)
-            except Exception as error:
-                if classify(error) != Failure.REFUSED:
-                    raise
-                failure = error
-            for statement in self._link.tables if attempt == 0 else ():
-                with suppress(Exception):  # the loser of a race gets an error, so only the next read decides
-                    self._link.execute(statement)
-        raise WeirError("SHARD_FENCE_UNAVAILABLE", f"this account can neither read nor create the table {sql.TABLE} "
-                        f"({describe(failure)}); create it and grant access as in docs/reference/sql-fence.md")
+                self._link.define(statement)
+            except Exception as error:  # the loser of a race gets an error, so only the next read decides
+                creation = describe(error)
+        try:
+            return self._read(condition)
+        except Exception as error:
+            if classify(error) != Failure.REFUSED:
+                raise
+            raise unreadable(sql.TABLE, error, creation) from error
 
     def _has_prefix(self, prefix: str) -> str:
         return f"table_name >= {self._link.literal(prefix)} AND table_name < {self._link.literal(after(prefix))}"
@@ -111,7 +120,7 @@ class Claimer:
 
         It reads its own rows first. If those have its token, every overlapping claim that it misses will see them.
         """
-        names = [self._key_row, self._link.owner_row]
+        names = [self.key_row, self._link.owner_row]
         found = {row.name: row for row in self._read_or_create(self._is_one_of(names))}
         overlaps, ordered = self._read_overlaps()
         if rejection := self._rejection([*found.values(), *overlaps]):

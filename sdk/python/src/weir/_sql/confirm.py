@@ -3,12 +3,12 @@
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
 
-from weir._errors import WeirError
 from weir._failsafe import ConfirmsMany
 from weir._shard import Shard
 from weir._sql import statements as sql
 from weir._sql.claim import BATCH, Claimer, after
 from weir._sql.dialects import Link, Owner, Row
+from weir._sql.failures import read_only_server
 
 
 class Confirmation(ConfirmsMany):
@@ -29,7 +29,7 @@ class Confirmation(ConfirmsMany):
         found: set[Shard] = set()
         with self._connect(shards[0]) as first:
             by_count: dict[int, list[Link]] = {}
-            for shard in shards:
+            for shard in sorted(shards, key=lambda s: s.name):  # drivers prepare and keep each different text
                 by_count.setdefault(shard.count, []).append(type(first)(first.connection, self._owner_of(shard)))
             for links in by_count.values():
                 for start in range(0, len(links), BATCH):
@@ -43,15 +43,19 @@ def _confirm(links: list[Link]) -> set[Shard]:
     group = f"{first.shard.group}:"
     layout = f"{group}{first.shard.count}/"
     bounds = {"from": group, "to": after(group), "own_from": layout, "own_to": after(layout)}
+    claimers = {link: Claimer(link) for link in links}
+    names = [name for link, claimer in claimers.items() for name in (link.owner_row, claimer.key_row)]
     results = first.query(
-        sql.READ_CLAIMS, rows=first.literals([link.owner_row for link in links]), replica=first.is_replica,
-        below=min(link.shard.token for link in links), **{name: first.literal(text) for name, text in bounds.items()},
+        sql.READ_CLAIMS, rows=first.literals(names), below=min(link.shard.token for link in links),
+        **{name: first.literal(text) for name, text in bounds.items()},
     )
     rows = {}
-    for name, token, revoked, cluster, worker, is_replica in results:
-        if is_replica:
-            raise WeirError("SHARD_FENCE_UNAVAILABLE", "the database is a read-only replica, which may not have seen a "
-                            "successor's claim; connect to the primary")
+    for name, token, revoked, cluster, worker, read_only in results:
+        if read_only:
+            raise read_only_server()
         rows[name] = Row(name, token, revoked, cluster=cluster, worker=worker)
-    key_rows = [(Claimer(first).keys_of(row), row) for row in rows.values() if row.name.startswith(group)]
-    return {link.shard for link in links if Claimer(link).stands(rows.get(link.owner_row), key_rows)}
+    key_rows = [
+        (claimers[first].keys_of(row), row) for name, row in rows.items()
+        if name.startswith(group) and not name.startswith(layout)
+    ]
+    return {link.shard for link, claimer in claimers.items() if claimer.stands(rows, key_rows)}

@@ -2,18 +2,22 @@
 
 import math
 import re
+import secrets
 from collections.abc import Callable, Sequence
 
 from weir._errors import WeirError, describe
 from weir._keys import Keys
+from weir._shard import ownership_of
 from weir._sql import cursor_statements as sql
 from weir._sql.cursor import Cursor, misused
-from weir._sql.dialects import Link, MySQL, PostgreSQL
-from weir._sql.failures import Failure, classify
+from weir._sql.dialects import DDLForbidden, Link, MySQL, PostgreSQL, unreadable
+from weir._sql.failures import Failure, classify, is_missing_table
 from weir._sql.positions import Inherited, Position
 
 # Limits the rows that one statement names.
 BATCH = 500
+# Stands for a cursor that has rows but no origin. It is not random, so that a backup from that time still has it.
+ORIGIN_OF_RELEASE_050 = "0"
 
 
 class Moved(Exception):
@@ -32,6 +36,7 @@ class Consumer:
         # These rows cannot change while the owner can commit, because its claim has fenced their writers.
         self._inherited: Inherited | None = None
         self._creation: str | None = None  # the result of create_table
+        self._new_origin = secrets.token_hex(8)
 
     def create_table(self, link: Link) -> None:
         """PostgreSQL can reject one of two concurrent creations, so the next read decides whether this has worked."""
@@ -39,20 +44,24 @@ class Consumer:
         # Accounts with schemas of their own would otherwise share the fence, but not the cursor.
         statement = sql.BESIDE_FENCE if isinstance(link, PostgreSQL) else "${create}"
         try:
-            link.execute(statement, create=link.expand(sql.TABLE + options, text=text))
+            link.define(statement, create=link.expand(sql.TABLE + options, text=text))
         except Exception as error:
-            if classify(error) == Failure.REFUSED:
+            if classify(error) == Failure.REFUSED or isinstance(error, DDLForbidden):
                 self._creation = describe(error)
             elif classify(error) != Failure.CONFLICT:
                 raise
         else:
-            self._creation = "no error"
+            self._creation = "its creation has succeeded"
 
     def handle(self, link: Link, function: Callable[[Cursor], object]) -> int | None:
         """Runs in a fenced transaction. Returns the number of events taken, or None if the shard is idle."""
         stored = self._read_own(link)
         if stored is None:
-            self._insert_own(link)
+            self._inherited = None  # the other rows may have been deleted too
+        if not self._inherited and not self._has_origin(link):
+            return 0  # the origin commits before the cluster learns of it
+        if stored is None:
+            self._insert(link, self._own(link))
             return 0  # the row commits first, because the function could roll it back with SQLAlchemy
         self._inherited = self._inherited or self._inherit(link)
         cursor = Cursor(link.shard.keys, self._inherited, stored)
@@ -66,6 +75,10 @@ class Consumer:
             raise Moved
         return cursor._taken
 
+    def _listed(self, link: Link) -> str:
+        """Names the cursor for the cluster. Another kind of database cannot be a copy of this one."""
+        return f"{link.kind}.{self._name}"
+
     def _values(self, link: Link, count: int, shards: Sequence[str] = ()) -> dict[str, object]:
         return {"cursor": link.literal(self._name), "count": count, "shards": link.literals(shards)}
 
@@ -76,21 +89,47 @@ class Consumer:
         try:
             rows = link.query(sql.READ, **self._own(link))
         except Exception as error:
-            if classify(error) != Failure.REFUSED or self._inherited:
+            if classify(error) != Failure.REFUSED:
                 raise
-            if self._creation is None:
+            origin = ownership_of(link.shard).cursors.origin(self._listed(link))
+            if origin and is_missing_table(error):
+                raise self._lost(link, origin) from error
+            if self._inherited:
+                raise
+            if not origin and self._creation is None:  # an empty table would be in the way of a lost one's restore
                 raise Unreadable from error
-            raise WeirError(
-                "SHARD_FENCE_UNAVAILABLE",
-                f"cannot read weir_shard_cursor ({describe(error)}) after trying to create it ({self._creation}); "
-                "create it, and grant SELECT, INSERT and UPDATE on it",
-            ) from error
+            raise unreadable("weir_shard_cursor", error, self._creation or "the shard has used it before") from error
         return Position(*rows[0][1:]) if rows else None
 
-    def _insert_own(self, link: Link) -> None:
+    def _insert(self, link: Link, which: dict[str, object]) -> None:
         present = "DUPLICATE KEY UPDATE last_id = last_id" if isinstance(link, MySQL) else "CONFLICT DO NOTHING"
-        link.execute(f"{sql.INSERT} ON {present}", **self._own(link))
-        self._inherited = None  # the other rows may have been deleted too
+        link.execute(f"{sql.INSERT} ON {present}", **which)
+
+    def _has_origin(self, link: Link) -> bool:
+        """Verifies or chooses the origin, and returns False if it had to insert that row; see the cursor's format."""
+        cursors = ownership_of(link.shard).cursors
+        # An origin is inserted before any other row, so this order cannot take a new cursor for one of release 0.5.0.
+        has_rows = bool(link.query(sql.ANY_ROW, **self._own(link)))
+        stored = [origin for origin, in link.query(sql.ORIGINS, **self._own(link))]
+        found = stored or [ORIGIN_OF_RELEASE_050] * has_rows
+        origin = cursors.origin(self._listed(link))
+        if origin and origin not in found:
+            raise self._lost(link, origin)
+        origin = origin or (found[0] if found else self._new_origin)
+        if origin not in stored:
+            self._insert(link, self._values(link, -1, [origin]))
+            return False
+        cursors.note(self._listed(link), origin)
+        return True
+
+    def _lost(self, link: Link, origin: str) -> WeirError:
+        statement = "INSERT INTO weir_shard_cursor VALUES (${group}, ${cursor}, ${count}, ${shards}, 0, 0)"
+        return WeirError(
+            "SHARD_CURSOR_LOST",
+            f'the shard has used the cursor "{self._name}", which the database no longer has; restore the table '
+            "weir_shard_cursor. To handle all events again on purpose, rename the cursor, or apply the output of "
+            f"`weir sql ddl` and run: {link.expand(statement, **self._values(link, -1, [origin]))}",
+        )
 
     def _inherit(self, link: Link) -> Inherited:
         """Jumps from one count to the next in the index, and so reads no row of an unrelated shard."""

@@ -20,6 +20,11 @@ VALUES (${group}, ${cursor}, ${count}, ${shards}, 0, 0)"""
 NEXT_COUNT = """SELECT shard_count FROM weir_shard_cursor
 WHERE group_name = ${group} AND cursor_name = ${cursor} AND shard_count > ${count} ORDER BY shard_count LIMIT 1"""
 
+ANY_ROW = "SELECT shard FROM weir_shard_cursor WHERE group_name = ${group} AND cursor_name = ${cursor} LIMIT 1"
+
+ORIGINS = """SELECT shard FROM weir_shard_cursor
+WHERE group_name = ${group} AND cursor_name = ${cursor} AND shard_count = -1 ORDER BY shard"""
+
 READ = """SELECT shard, last_sequence, last_id FROM weir_shard_cursor
 WHERE group_name = ${group} AND cursor_name = ${cursor} AND shard_count = ${count} AND shard IN (${shards})"""
 

@@ -13,12 +13,24 @@ from typing import Any, NamedTuple
 from weir._errors import WeirError, describe
 from weir._shard import Loss, Shard, ownership_of
 from weir._sql import statements as sql
-from weir._sql.failures import CommitUnknown, Failure, classify, sql_state
+from weir._sql.failures import CommitUnknown, Failure, classify, read_only_server, sql_state
 
 # The number of named locks that an owner row has on MySQL. It is part of the format.
 SLOTS = 16
 CLAIM_LOST = Loss("SHARD_CLAIM_LOST", "the database no longer has this owner's claim, as after a restore or a "
                   "failover; the shard starts again with a new token")
+
+
+class DDLForbidden(Exception):
+    """The worker has `Config.forbid_ddl`."""
+
+
+def unreadable(table: str, read: Exception, creation: str) -> WeirError:
+    """Takes the error of a read, and the result of an attempt to create the table before it."""
+    return WeirError(
+        "SHARD_FENCE_UNAVAILABLE", f"cannot read or create the table {table}; apply the output of `weir sql ddl`, and "
+        f"grant SELECT, INSERT and UPDATE on the table: {describe(read)}; {creation}",
+    )
 
 
 class Row(NamedTuple):
@@ -65,8 +77,9 @@ class Slots:
 class Link(ABC):
     """One owner's use of one DB-API connection. Statements carry literals, since drivers' parameters differ."""
 
+    kind: str  # the cluster's lists of cursors store it
     tables: Sequence[str]
-    is_replica: str
+    server_is_read_only: str
     empty = "''"
     unless_present = " ON CONFLICT DO NOTHING"
 
@@ -86,7 +99,7 @@ class Link(ABC):
         self._values = {
             "owner_row": self.literal(self.owner_row), "cluster": self.literal(tenure.cluster), "empty": self.empty,
             "group": self.literal(shard.group), "worker": self.literal(tenure.node), "token": str(shard.token),
-            "layout": str(shard.count + 1),
+            "layout": str(shard.count + 1), "read_only": self.server_is_read_only,
         }
         self._values["own"] = self.expand(sql.OWN_ROW)
 
@@ -104,6 +117,12 @@ class Link(ABC):
 
     def execute(self, statement: str, **more: object) -> int:
         return self._count(self.expand(statement, **more))
+
+    def define(self, statement: str, **more: object) -> None:
+        """Sends all of a worker's DDL, so that one test forbids it."""
+        if ownership_of(self.shard).tenure.forbid_ddl:
+            raise DDLForbidden("the worker is configured to run no DDL")
+        self.execute(statement, **more)
 
     def query(self, statement: str, **more: object) -> list[tuple[Any, ...]]:
         """Returns tuples, even if the connection's cursors return dictionaries or bytes."""
@@ -198,8 +217,9 @@ def attribute(connection: Any, name: str, value: object) -> Iterator[None]:
 
 
 class PostgreSQL(Link):
+    kind = "postgresql"
     tables = sql.POSTGRES_TABLES
-    is_replica = sql.POSTGRES_IS_REPLICA
+    server_is_read_only = sql.POSTGRES_READ_ONLY
 
     def _encoded(self, digits: str) -> str:
         return f"convert_from(decode('{digits}', 'hex'), 'UTF8')"
@@ -237,7 +257,7 @@ class PostgreSQL(Link):
         (installed, may_install), = self.query(sql.POSTGRES_PROBE)
         if may_install and not installed:
             try:
-                self.execute(sql.POSTGRES_INSTALL)
+                self.define(sql.POSTGRES_BRIEFLY_WAIT + sql.POSTGRES_INSTALL)  # one string is one transaction
             except Exception as error:  # another claim may succeed instead, so only the probe decides
                 obstacle = describe(error)
             (installed, _), = self.query(sql.POSTGRES_PROBE)
@@ -253,8 +273,12 @@ class PostgreSQL(Link):
         try:
             return self.execute(marked, idle=f"'{math.ceil(idle * 1000)}'") > 0
         except Exception as error:
-            if sql_state(error) in ("42883", "42P01"):  # only a new claim creates the function or the table again
-                raise ownership_of(self.shard).lose(CLAIM_LOST) from error
+            if sql_state(error) == "WR001":
+                return False
+            if sql_state(error) in ("42883", "42P01", "3F000"):  # only a new claim creates those objects again
+                detail = f"the fence's table or function is missing: {describe(error)}; the shard starts again with " \
+                    "a new token"
+                raise ownership_of(self.shard).lose(Loss(CLAIM_LOST.reason, detail)) from error
             raise
 
     def is_intact(self) -> bool:
@@ -267,8 +291,9 @@ class PostgreSQL(Link):
 
 
 class MySQL(Link):
+    kind = "mysql"
     tables = sql.MYSQL_TABLES
-    is_replica = sql.MYSQL_IS_REPLICA
+    server_is_read_only = sql.MYSQL_READ_ONLY
     unless_present = " ON DUPLICATE KEY UPDATE epoch = epoch"
 
     def _encoded(self, digits: str) -> str:
@@ -341,7 +366,10 @@ class MySQL(Link):
         self._entered = True
         if parallel:
             self.execute(sql.MYSQL_SAVEPOINT)
-            return self.query(sql.MYSQL_HELD) == [(1,)]
+            (held, read_only), = self.query(sql.MYSQL_HELD)
+            if read_only:  # a shared lock succeeds there, unlike the write below
+                raise read_only_server()
+            return bool(held)
         self._values["nonce"] = f"'{secrets.randbits(64)}'"
         return self.execute(sql.MYSQL_HOLD) > 0
 
@@ -383,8 +411,9 @@ class MySQL(Link):
 
 
 class SQLite(Link):
+    kind = "sqlite"
     tables = sql.SQLITE_TABLES
-    is_replica = "0"
+    server_is_read_only = "0"
     empty = "X''"
 
     def _encoded(self, digits: str) -> str:

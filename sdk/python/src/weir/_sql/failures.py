@@ -1,8 +1,10 @@
 """Reads the errors of database drivers, without importing any."""
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from enum import Enum, auto
 
-from weir._errors import WeirError, leaves
+from weir._errors import WeirError, describe, leaves
 
 
 class CommitUnknown(WeirError):
@@ -11,6 +13,16 @@ class CommitUnknown(WeirError):
 
 class RolledBack(WeirError):
     """The transaction was rolled back, because the block has ignored an error or has tried to end it."""
+
+
+class ReadOnlyServer(WeirError):
+    """The fence has found that the session accepts no writes. It counts as lost: a new one may lead to a primary."""
+
+
+def read_only_server(cause: str = "") -> ReadOnlyServer:
+    message = "the server is read-only, like a replica or a former primary, so it may be an outdated copy; connect " \
+        "to the primary"
+    return ReadOnlyServer("SHARD_FENCE_UNAVAILABLE", f"{message}: {cause}" if cause else message)
 
 
 class WorkDiscarded(Exception):
@@ -53,6 +65,8 @@ def _classify_leaf(error: BaseException) -> Failure:
     names = {kind.__name__ for kind in type(error).__mro__}
     if isinstance(error, WeirError) and error.reason == "SHARD_DATABASE_WAIT":
         return Failure.CONFLICT
+    if isinstance(error, ReadOnlyServer):
+        return Failure.DISCONNECTED
     library = _library(error)
     if library == "asyncpg" and not sql_state(error):
         return _of(False, any(text in str(error) for text in ASYNCPG_DISCONNECTIONS))
@@ -100,6 +114,25 @@ def needs_repair(error: BaseException) -> bool:
     if error.args and isinstance(error.args[0], int):
         return error.args[0] in MYSQL_DEFECTS
     return sql_state(error).startswith(POSTGRES_DEFECTS)
+
+
+@contextmanager
+def needing_writes() -> Iterator[None]:
+    """Surrounds the fence's own statements. The application's can also fail so because of their own transaction."""
+    try:
+        yield
+    except Exception as error:
+        # MySQL's codes are for read_only, transaction_read_only and innodb_read_only.
+        if sql_state(error) == "25006" or error.args[:1] in ((1290,), (1792,), (1836,)):
+            raise read_only_server(describe(error)) from error
+        raise
+
+
+def is_missing_table(error: BaseException) -> bool:
+    """Is for the errors of the fence's own statements, because SQLite has only its general code for a missing table."""
+    if _library(error) == "sqlite3":  # its errors have no codes before Python 3.11
+        return type(error).__name__ == "OperationalError" and getattr(error, "sqlite_errorcode", 1) == 1
+    return sql_state(error) == "42P01" or error.args[:1] == (1146,)
 
 
 def is_duplicate(error: BaseException) -> bool:

@@ -26,7 +26,7 @@ from weir._sql.cursor import Cursor
 from weir._sql.dialects import Link, Owner, Row
 from weir._sql.drivers import guard_for
 from weir._sql.failing import Attempt, Outage
-from weir._sql.failures import TRANSIENT, CommitUnknown, Failure, classify
+from weir._sql.failures import TRANSIENT, CommitUnknown, Failure, classify, needing_writes
 from weir._sql.logged import Listening, note_items
 from weir._sql.polling import Waker, repeat
 from weir._sql.sites import call_site, code_of
@@ -281,6 +281,7 @@ class Fence(ABC, Generic[H]):
 
         `function` reads a batch of the shard's events after `Cursor.after`, and handles those for which `Cursor.take`
         is true. Each event is then handled in exactly one committed transaction, through splits, merges and restores.
+        If the database loses a cursor that the shard has used, this raises SHARD_CURSOR_LOST instead of starting over.
         No event may become visible after one with a higher position; see docs/shards/cursors.md.
         """
         consumer = Consumer(name)
@@ -302,7 +303,7 @@ class Fence(ABC, Generic[H]):
                 self._unfenced(shard, consumer.create_table)
                 return True
             except Moved:
-                return True
+                return False  # with a pause, because row-level security can make every update miss the row
             shard.load += taken or 0
             return taken is not None
 
@@ -332,7 +333,7 @@ class Fence(ABC, Generic[H]):
         try:
             guard = guard_for(loan.connection, loan.shared)
             link = guard.link(loan.connection, self._state(shard).owner)
-            with guard.lent(), link.claiming():
+            with guard.lent(), link.claiming(), needing_writes():
                 yield link
         except BaseException:
             loan.broken = True  # it may still have the claim's settings
@@ -438,8 +439,8 @@ class Fence(ABC, Generic[H]):
     def _use_functions(self, link: Link) -> None:
         if (obstacle := link.use_functions()) and not self._has_warned:
             self._has_warned = True
-            log.warning("the fence's functions are missing, so each transaction locks a row and writes WAL; install "
-                        "them as in docs/reference/sql-fence.md: %s", obstacle)
+            log.warning("the fence's functions are missing or outdated, so each transaction locks a row and writes "
+                        "WAL; apply the output of `weir sql ddl postgresql`: %s", obstacle)
 
     def _sweep(self, claimer: Claimer, shard: Shard) -> list[Row]:
         """Revokes the rows that workers of release 0.3.0 have left from an earlier group of the same name.

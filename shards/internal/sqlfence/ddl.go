@@ -1,0 +1,63 @@
+package sqlfence
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/weir-project/weir/fence/sqltoken"
+)
+
+var errDDLForbidden = errors.New("the worker is configured to run no DDL")
+
+// DDL returns the statements that create or upgrade everything that workers need in a database. They can be repeated.
+func (d Dialect) DDL() []string {
+	statements := append(d.schema(), d.cursorSchema())
+	if d == PostgreSQL {
+		statements = append(statements, postgresInstall)
+	}
+	return statements
+}
+
+// schema returns the statements that create the tables. They are those of a sink's fence, under other names.
+func (d Dialect) schema() []string {
+	var statements []string
+	switch d {
+	case PostgreSQL:
+		statements = sqltoken.PostgreSQL().Schema
+	case MySQL:
+		statements = sqltoken.MySQL().Schema
+	case SQLite:
+		statements = sqltoken.SQLite().Schema
+	}
+	for i := range statements {
+		statements[i] = strings.ReplaceAll(statements[i], sqltoken.FenceTable, Table)
+	}
+	return statements
+}
+
+func (d Dialect) cursorSchema() string {
+	if d == MySQL {
+		return strings.ReplaceAll(cursorTable, "${text}", cursorMySQLText) + cursorMySQLOptions
+	}
+	return strings.ReplaceAll(cursorTable, "${text}", "TEXT")
+}
+
+// define sends all of a worker's DDL, so that one test forbids it.
+func (s store) define(ctx context.Context, statement string) error {
+	if s.ForbidDDL {
+		return errDDLForbidden
+	}
+	_, err := s.conn.ExecContext(ctx, statement)
+	return err
+}
+
+// explainUnreadable takes the error of a read, and that of an attempt to create the table before it.
+func (s store) explainUnreadable(table string, read, creation error) error {
+	if s.Dialect.Classify(read) != Refused {
+		return read
+	}
+	return fmt.Errorf("%w: cannot read or create the table %s; apply the output of `weir sql ddl`, and grant SELECT, INSERT and UPDATE "+
+		"on the table: %w", ErrUnavailable, table, errors.Join(read, creation))
+}
