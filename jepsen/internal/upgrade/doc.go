@@ -19,6 +19,9 @@
 // From release 0.4.0 on, each of the three databases also has a group that was resized from 2 to 4 shards. Half of its owner rows and
 // key rows were written by the release's Go library, and the others by its Python package.
 //
+// From release 0.5.0 on, those groups consume a table of events, so each database has cursor rows from both languages, of both counts.
+// The dump of PostgreSQL also has the fence's functions and trigger.
+//
 // The archives in testdata/pgoutput hold a cluster that was killed while it replicated from PostgreSQL to PostgreSQL:
 //
 //	s1.data to s4.data, n1.data   three founding servers, a joined server and the agent

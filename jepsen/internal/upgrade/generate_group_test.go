@@ -22,7 +22,7 @@ import (
 
 // createGroup creates the group, and keeps a copy of the servers' data directories in which no token has been issued yet.
 func (c *testCluster) createGroup(from release.Release, sinks []*sink) *group {
-	g, names := c.openGroup(sinks), []string{shardworker.Poison}
+	g, names := c.openGroup(sinks, from.Level), []string{shardworker.Poison}
 	for _, s := range sinks {
 		names = append(names, s.name)
 		execute(c.t, g.pools[s.name], shardworker.Schema)
@@ -63,7 +63,7 @@ func (g *group) startResizedGroups(from release.Release, goWorker string) []*pro
 	t, count := g.c.t, archivedCount/2
 	g.spendTokens()
 	for _, db := range g.pools {
-		execute(t, db, shardworker.KeySchema)
+		execute(t, db, shardworker.KeySchema, shardworker.EventSchema)
 		for k := range keyCount {
 			execute(t, db, fmt.Sprintf("INSERT INTO key_writes VALUES (%d, 0, 0, 0)", k))
 		}
@@ -79,7 +79,12 @@ func (g *group) startResizedGroups(from release.Release, goWorker string) []*pro
 		}
 	}
 	g.verifyResized(count)
+	g.addEvents(archivedCount)
+	g.verifyEvents()
 	g.resize(archivedCount)
+	g.addEvents(archivedCount / 2)
+	g.verifyEvents()
+	g.requireReleasedCursors()
 	for name, db := range g.pools {
 		revoked := "SELECT count(*) FROM weir_shard_fence WHERE table_name LIKE '%:2/%' AND claim = 1"
 		require.Equal(t, "2", value(t, db, revoked), name)

@@ -25,6 +25,7 @@ import (
 	"github.com/weir-project/weir/jepsen/changelog"
 	"github.com/weir-project/weir/jepsen/database"
 	"github.com/weir-project/weir/jepsen/internal/release"
+	"github.com/weir-project/weir/jepsen/internal/upgrade/shardworker"
 )
 
 func TestGenerateFixture(t *testing.T) { generateMissing(t, release.All, archivePath, generate) }
@@ -45,9 +46,8 @@ func releasedBinary(t *testing.T, of release.Release) string {
 }
 
 func generate(t *testing.T, from release.Release) {
-	const workerDir = "jepsen/internal/upgrade/shardworker"
 	workerBinary := filepath.Join(t.TempDir(), "worker")
-	require.NoError(t, from.BuildProgram(t.Context(), workerDir, "./"+workerDir+"/run", workerBinary))
+	require.NoError(t, from.BuildProgram(t.Context(), shardworker.Dir, "./"+shardworker.Dir+"/run", workerBinary))
 	c, sinks := newCluster(t, releasedBinary(t, from), 1000), allSinks()
 	for _, s := range sinks {
 		s.open(t, c)

@@ -30,10 +30,12 @@ type group struct {
 	c         *testCluster
 	databases map[string]shardworker.Database
 	pools     map[string]*sql.DB
+	// level is the feature level of the release that has written the archive.
+	level uint32
 }
 
-func (c *testCluster) openGroup(sinks []*sink) *group {
-	g := &group{c: c, databases: map[string]shardworker.Database{}, pools: map[string]*sql.DB{}}
+func (c *testCluster) openGroup(sinks []*sink, level uint32) *group {
+	g := &group{c: c, level: level, databases: map[string]shardworker.Database{}, pools: map[string]*sql.DB{}}
 	for _, s := range sinks {
 		at := shardworker.Database{Server: s.database, URL: s.database.URL()}
 		if s.kind == 0 {
@@ -49,7 +51,11 @@ func (c *testCluster) openGroup(sinks []*sink) *group {
 
 // startWorker runs a worker with the current library until stop is called.
 func (g *group) startWorker() (stop func()) {
-	return g.runInProcess(shardworker.Config{Name: "current", Servers: g.c.Addresses(), Databases: g.databases})
+	return g.runInProcess(g.config("current", 0))
+}
+
+func (g *group) config(name string, count int) shardworker.Config {
+	return shardworker.Config{Name: name, Servers: g.c.Addresses(), Databases: g.databases, Count: count, Consume: g.level >= cursorLevel}
 }
 
 func (g *group) runInProcess(config shardworker.Config) (stop func()) {
@@ -103,7 +109,7 @@ func (g *group) shardsOf(ctx context.Context, t require.TestingT, name string) m
 
 // verifyFences checks that the release's fence rows stop a current worker with older tokens. Only servers that have lost their
 // state issue such tokens, so it runs them on the earlier data directories. The archive's own servers must not be running.
-func (g *group) verifyFences(level uint32) {
+func (g *group) verifyFences() {
 	t := g.c.t
 	rolledBack, err := cluster.New(cluster.Config{Dir: g.c.path(earlierDir), Binary: g.c.Binary(), Servers: 3, Hosts: fixedHosts{}})
 	require.NoError(t, err)
@@ -120,7 +126,7 @@ func (g *group) verifyFences(level uint32) {
 		require.Equal(t, "CLUSTER_ROLLED_BACK", shard.GetReason(), "%v", shard)
 	}
 	require.Equal(t, before, g.writes())
-	if level >= resizeLevel {
+	if g.level >= resizeLevel {
 		g.verifyKeyRows()
 	}
 }

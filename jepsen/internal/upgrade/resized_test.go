@@ -29,7 +29,7 @@ const (
 	// keyCount is the number of rows in key_writes. Every count that the tests use divides it.
 	keyCount = 24
 
-	pythonWorker = "jepsen/internal/upgrade/shardworker/worker.py"
+	pythonWorker = shardworker.Dir + "/worker.py"
 	// The shards with even numbers are pinned to evenWorker, and the others to oddWorker. In the release, the first was written
 	// in Go and the second in Python.
 	evenWorker, oddWorker = "even", "odd"
@@ -39,14 +39,14 @@ var pythonDrivers = []string{"psycopg2", "pymysql"}
 
 // launch starts a worker's process, whose last argument is its configuration.
 func (g *group) launch(command []string, name string, count int) *process.Process {
-	config, err := json.Marshal(shardworker.Config{Name: name, Servers: g.c.Addresses(), Databases: g.databases, Count: count})
+	config, err := json.Marshal(g.config(name, count))
 	require.NoError(g.c.t, err)
 	return process.Launch(g.c.t, exec.CommandContext(g.c.t.Context(), command[0], append(command[1:], string(config))...))
 }
 
 // startResizedGo runs a worker of the resized groups with the current library until stop is called. count creates missing groups.
 func (g *group) startResizedGo(name string, count int) (stop func()) {
-	return g.runInProcess(shardworker.Config{Name: name, Servers: g.c.Addresses(), Databases: g.databases, Count: count})
+	return g.runInProcess(g.config(name, count))
 }
 
 // startResizedPython is startResizedGo with the current Python package.

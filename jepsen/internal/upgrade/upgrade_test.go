@@ -53,8 +53,12 @@ func continueFrom(t *testing.T, binary, fixture string) {
 
 	var g *group
 	if m.Level >= groupsLevel {
-		g = c.openGroup(sinks)
-		g.verifyFences(m.Level)
+		g = c.openGroup(sinks, m.Level)
+		if m.Level >= cursorLevel {
+			g.requireReleasedCursors()
+			g.addEvents(archivedCount)
+		}
+		g.verifyFences()
 	}
 
 	require.NoError(t, c.Start())
@@ -75,6 +79,9 @@ func continueFrom(t *testing.T, binary, fixture string) {
 		defer g.startResizedGo(oddWorker, archivedCount)()
 		g.verifyResized(archivedCount)
 	}
+	if m.Level >= cursorLevel {
+		g.verifyEvents()
+	}
 	require.Equal(t, m.Level, c.status().GetLevel(), "an existing cluster keeps its feature level until it is upgraded")
 
 	c.upgrade()
@@ -91,6 +98,10 @@ func continueFrom(t *testing.T, binary, fixture string) {
 	}
 	if m.Level >= resizeLevel {
 		g.resize(archivedCount / 2)
+	}
+	if m.Level >= cursorLevel { // the merged shards find the release's rows of their count, whose positions are outdated
+		g.addEvents(archivedCount)
+		g.verifyEvents()
 	}
 }
 

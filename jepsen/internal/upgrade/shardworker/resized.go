@@ -39,15 +39,27 @@ func runResized(ctx context.Context, config Config, name string, at Database) er
 	defer func() { _ = db.Close() }() // every transaction has ended
 	worker := shards.Config{
 		Group: ResizedPrefix + name, Name: config.Name, Servers: config.Servers, Count: config.Count, Resizable: true,
-		Lease: 3 * time.Second, StopGrace: time.Minute,
+		Lease: Lease, StopGrace: time.Minute,
 	}
+	if config.Failsafe {
+		worker.Failsafe = shardsql.Failsafe(db, time.Hour)
+	}
+	interval := shardsql.PollInterval(500 * time.Millisecond)
 	return shards.Run(ctx, worker, func(ctx context.Context, s *shards.Shard) error {
 		//nolint:gosec // the values are numbers, and the three databases spell placeholders differently
 		update := fmt.Sprintf("UPDATE key_writes SET stale = stale + CASE WHEN token > %[1]d THEN 1 ELSE 0 END, token = %[1]d, writes = writes + 1 "+
 			"WHERE k %% %d = %d", s.Token(), s.Keys().Count, s.Keys().Number)
+		if config.Consume {
+			return shardsql.Consume(ctx, db, s, "events", func(ctx context.Context, tx *sql.Tx, cursor *shardsql.Cursor) error {
+				if _, err := tx.ExecContext(ctx, update); err != nil {
+					return err
+				}
+				return handleEvents(ctx, tx, s, cursor)
+			}, interval)
+		}
 		return shardsql.Poll(ctx, db, s, func(ctx context.Context, tx *sql.Tx) (int, error) {
 			_, err := tx.ExecContext(ctx, update)
 			return 0, err
-		}, shardsql.PollInterval(500*time.Millisecond))
+		}, interval)
 	})
 }

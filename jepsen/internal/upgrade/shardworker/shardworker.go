@@ -1,14 +1,18 @@
-// Package shardworker is the application whose shard groups the upgrade archives contain.
+// Package shardworker is the application whose shard groups the upgrade archives contain. The rolling upgrade runs it too.
 //
 // Fence rows are written by the library that a worker links, not by the weir binary. The generator of an archive therefore compiles
-// this directory inside the release's source tree, and the tests run it with the current library. It must compile in both.
+// this directory inside the release's source tree, and the tests run it with the current library. It must compile with the
+// newest release and with the working tree.
 package shardworker
 
 import (
 	"context"
 	"database/sql"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"os/signal"
+	"syscall"
 	"time"
 
 	_ "modernc.org/sqlite" // the driver of the shard that has no server
@@ -19,6 +23,10 @@ import (
 )
 
 const (
+	// Dir is this directory, relative to the repository's root.
+	Dir = "jepsen/internal/upgrade/shardworker"
+	// Lease is short, because the tests wait for leases to expire.
+	Lease = 3 * time.Second
 	// Group has one shard for each kind of database, and the shard Poison.
 	Group = "tenants"
 	// Poison is the shard whose handler fails fatally, which parks it.
@@ -35,6 +43,10 @@ type Config struct {
 	Databases map[string]Database
 	// Count, unless it is zero, makes the worker one of the resized groups, and creates those that are missing.
 	Count int
+	// Consume makes the resized groups handle the events of [EventSchema] with a cursor.
+	Consume bool
+	// Failsafe lets the resized groups continue without the cluster. Only the worker in Go supports it.
+	Failsafe bool
 }
 
 // Database is a SQLite file, or else a database at a server.
@@ -53,13 +65,23 @@ func (d Database) Open() (*sql.DB, error) {
 	return d.Server.Open()
 }
 
+// Main runs a worker until the process gets SIGTERM. Its argument is a [Config] in JSON.
+func Main(argument string) error {
+	var config Config
+	if err := json.Unmarshal([]byte(argument), &config); err != nil {
+		return err
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	defer stop()
+	return Run(ctx, config)
+}
+
 // Run works for Group, or for the resized groups, until ctx is canceled.
 func Run(ctx context.Context, config Config) error {
 	if config.Count != 0 {
 		return runResizedGroups(ctx, config)
 	}
-	// A test waits for the archived worker's lease to expire, so the lease is short.
-	worker := shards.Config{Group: Group, Name: config.Name, Servers: config.Servers, Lease: 3 * time.Second, StopGrace: time.Minute}
+	worker := shards.Config{Group: Group, Name: config.Name, Servers: config.Servers, Lease: Lease, StopGrace: time.Minute}
 	return shards.Run(ctx, worker, func(ctx context.Context, s *shards.Shard) error {
 		if s.Name() == Poison {
 			return shards.Fatal(errors.New("bad row"))

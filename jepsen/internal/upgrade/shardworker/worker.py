@@ -20,6 +20,8 @@ import pymysql
 import weir
 import weir.sql
 
+IDS_PER_SEQUENCE = 10
+
 
 def connect(database: dict[str, str]) -> Any:
     if database["File"]:
@@ -34,14 +36,28 @@ def handler(database: dict[str, str]) -> Callable[[weir.Shard], None]:
     db = weir.sql.Database(lambda: connect(database))
 
     def handle(shard: weir.Shard) -> None:
-        def write(cursor: Any) -> int:
-            cursor.execute(
+        def write(tx: Any) -> int:
+            tx.execute(
                 f"UPDATE key_writes SET stale = stale + CASE WHEN token > {shard.token} THEN 1 ELSE 0 END, "
                 f"token = {shard.token}, writes = writes + 1 WHERE k % {shard.keys.count} = {shard.keys.number}"
             )
             return 0
 
-        db.poll(shard, write, interval=0.5)
+        def consume(tx: Any, cursor: weir.sql.Cursor) -> None:
+            write(tx)
+            sequence, last = cursor.after
+            tx.execute(
+                f"SELECT id, k FROM key_events WHERE k % {shard.keys.count} = {shard.keys.number} "
+                f"AND id > {sequence * IDS_PER_SEQUENCE + last} ORDER BY id"
+            )
+            for event, key in tx.fetchall():
+                if cursor.take(key, divmod(event, IDS_PER_SEQUENCE)):
+                    tx.execute(f"UPDATE key_events SET handled = handled + 1 WHERE id = {event}")
+
+        if config["Consume"]:
+            db.consume(shard, "events", consume, interval=0.5)
+        else:
+            db.poll(shard, write, interval=0.5)
 
     return handle
 

@@ -1,9 +1,7 @@
-// Run runs a shardworker until it is killed. Its argument is the configuration in JSON.
+// Run runs a shardworker; see [shardworker.Main].
 package main
 
 import (
-	"context"
-	"encoding/json"
 	"log"
 	"os"
 
@@ -11,9 +9,7 @@ import (
 )
 
 func main() {
-	var config shardworker.Config
-	if err := json.Unmarshal([]byte(os.Args[1]), &config); err != nil {
+	if err := shardworker.Main(os.Args[1]); err != nil {
 		log.Fatal(err)
 	}
-	log.Fatal(shardworker.Run(context.Background(), config))
 }
