@@ -18,12 +18,16 @@ type crashSeries struct {
 }
 
 // crashLog has the crashes of one group's workers. Its durations are often at a threshold of the rules, or a millisecond beside
-// it, so that even the smallest change of a constant changes the digest.
-func crashLog(seed uint64) []fsm.Entry {
-	l := newLevel5Log(seed, fsm.Level5)
+// it, so that even the smallest change of a constant changes the digest. A log for a later level is upgraded with the crashes that
+// level 5 has recorded.
+func crashLog(seed uint64, level uint32) []fsm.Entry {
+	l := newLevel5Log(seed, fsm.Level5, level)
 	r := l.level4Log
 	l.do(&fsm.CreateGroup{Name: "g1", Count: 3})
-	for range 8 {
+	for step := range 8 {
+		if step == 2 && level > fsm.Level5 {
+			l.upgrade()
+		}
 		series := crashSeries{
 			idleMS: oneOf(r, 0, 0, 0, 1000, 8000), runMS: l.duration(), pauseMS: oneOf(r, 0, 0, 1999, 2000, 2001, 3000),
 			shards: oneOf(r, 0, 1, 1, 1, 2, 3), others: l.pick(3) == 0, expire: l.pick(4) == 0,
@@ -45,8 +49,8 @@ func crashLog(seed uint64) []fsm.Entry {
 
 // crashThresholdLog reaches the thresholds that random series miss. A shard kills many workers as soon as it starts. Much later,
 // a few workers without shards crash at the age of about a minute, and the shard then kills workers of that age.
-func crashThresholdLog(seed uint64) []fsm.Entry {
-	l := newLevel5Log(seed, fsm.Level5)
+func crashThresholdLog(seed uint64, level uint32) []fsm.Entry {
+	l := newLevel5Log(seed, level, level)
 	l.do(&fsm.CreateGroup{Name: "g1", Count: 1})
 	crash := func(times, idleMS, shards int) {
 		for range times {

@@ -14,13 +14,13 @@ type identityLog struct {
 	replaces bool
 }
 
-func tableIdentityLog(seed uint64) []fsm.Entry { return recordIdentities(seed, false) }
+func tableIdentityLog(seed uint64, level uint32) []fsm.Entry { return recordIdentities(seed, level, false) }
 
-func tableReplacementLog(seed uint64) []fsm.Entry { return recordIdentities(seed, true) }
+func tableReplacementLog(seed uint64, level uint32) []fsm.Entry { return recordIdentities(seed, level, true) }
 
 // recordIdentities upgrades half of its logs with tables that level 4 has left without ids.
-func recordIdentities(seed uint64, replaces bool) []fsm.Entry {
-	l := &identityLog{level5Log: newLevel5Log(seed, fsm.Level4+uint32(seed%2)), lastTS: 10, replaces: replaces}
+func recordIdentities(seed uint64, level uint32, replaces bool) []fsm.Entry {
+	l := &identityLog{level5Log: newLevel5Log(seed, fsm.Level4+uint32(seed%2), level), lastTS: 10, replaces: replaces}
 	r, source := l.level4Log, "postgres://db/app"
 	if replaces && seed%3 == 0 { // a table that is dropped and created again must stay all the same
 		source += "?new_tables=ignore"

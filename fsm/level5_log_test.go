@@ -7,32 +7,47 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// level5Log records a random log for the digests of level 5, so its methods must keep making the same picks in the same order.
+// level5Log records a random log for the digests of levels 5 and 6, so its methods must keep making the same picks in the same order.
 // The commands of groups are in this file. Crashes and the ids of tables need long sequences of matching commands, which a
 // mixed log would hardly ever have, and so each has a generator of its own.
 type level5Log struct {
 	*level4Log
 	entries []fsm.Entry
+	// pinned is the level that the digest is for. The log may begin at a lower one.
+	pinned uint32
 }
 
 // newLevel5Log returns a log that has reached a level, and has the default policy.
-func newLevel5Log(seed uint64, level uint32) *level5Log {
+func newLevel5Log(seed uint64, level, pinned uint32) *level5Log {
 	log := newUpgradedLog(seed, level, 1)
-	l := &level5Log{level4Log: &level4Log{upgradedLog: log, state: log.random.State()}}
+	l := &level5Log{level4Log: &level4Log{upgradedLog: log, state: log.random.State()}, pinned: pinned}
 	l.entries = append(l.entries, log.next(), log.next())
 	l.do(&fsm.SetPolicy{Policy: fsm.DefaultPolicy()})
 	return l
 }
 
-func (l *level5Log) do(commands ...fsm.Command) { l.entries = append(l.entries, l.apply(commands...)) }
+func (l *level5Log) do(commands ...fsm.Command) {
+	if l.state.Meta().Level >= fsm.Level6 {
+		for _, command := range commands {
+			l.addLevel6Fields(command)
+		}
+	}
+	l.entries = append(l.entries, l.apply(commands...))
+}
 
-func (l *level5Log) upgrade() {
-	l.level = fsm.Level5
+// upgrade raises the level to the pinned one.
+func (l *level5Log) upgrade() { l.upgradeTo(l.pinned) }
+
+func (l *level5Log) upgradeTo(level uint32) {
+	if level >= fsm.Level6 {
+		l.tryLevel6()
+	}
+	l.level = level
 	var announcements []fsm.Command
 	for server := range l.state.Servers() {
-		announcements = append(announcements, &fsm.AnnounceServer{Server: server.ID, HighestLevel: fsm.Level5})
+		announcements = append(announcements, &fsm.AnnounceServer{Server: server.ID, HighestLevel: level})
 	}
-	l.do(append(announcements, &fsm.SetFeatureLevel{Level: fsm.Level5})...)
+	l.do(append(announcements, &fsm.SetFeatureLevel{Level: level})...)
 }
 
 // wait advances the state machine's time. The ticks renew no lease.
@@ -66,15 +81,19 @@ func (l *level5Log) obey(percent int) {
 	}
 }
 
-// mixedLog has the commands of all levels. Half of the logs are upgraded with the state that level 4 has left.
-func mixedLog(seed uint64) []fsm.Entry {
-	l := &level5Log{level4Log: newLevel4Log(seed)}
+// mixedLog has the commands of all levels. Half of the logs are upgraded with the state that level 4 has left. A log for a later
+// level spends its first steps at level 5.
+func mixedLog(seed uint64, level uint32) []fsm.Entry {
+	l := &level5Log{level4Log: newLevel4Log(seed), pinned: level}
 	for range level4UpgradeIndex + 1 + 500*(seed%2) {
 		l.entries = append(l.entries, l.next())
 	}
 	l.do(l.resizeCommand(), l.reshardCommand(), l.limitCommand(), l.registration()) // rejected at level 4
-	l.upgrade()
-	for range 800 {
+	l.upgradeTo(fsm.Level5)
+	for step := range 800 {
+		if step == 300 && level > fsm.Level5 {
+			l.upgrade()
+		}
 		if l.pick(3) == 0 {
 			l.groupStep()
 		} else {
@@ -85,8 +104,8 @@ func mixedLog(seed uint64) []fsm.Entry {
 }
 
 // resizeLog has only groups, whose workers mostly live and obey, so that warm-ups and resizes get far.
-func resizeLog(seed uint64) []fsm.Entry {
-	l := newLevel5Log(seed, fsm.Level5)
+func resizeLog(seed uint64, level uint32) []fsm.Entry {
+	l := newLevel5Log(seed, level, level)
 	l.do(&fsm.UpdatePolicy{Settings: []fsm.PolicySetting{
 		{Name: "max_nodes", Value: 5 + seed%4}, {Name: "max_operators", Value: 2 + 12*(seed%3)},
 	}})
@@ -119,6 +138,10 @@ func (l *level5Log) resizePausedGroup(seed uint64) {
 }
 
 func (l *level5Log) groupStep() {
+	if l.state.Meta().Level >= fsm.Level6 && l.pick(6) == 0 {
+		l.level6Step()
+		return
+	}
 	switch n := l.pick(40); {
 	case n < 10:
 		l.obey(60)

@@ -18,14 +18,7 @@ import (
 // the change behind a feature level instead of updating them.
 
 func TestLevel5ReplaysRandomLogsAsReleased(t *testing.T) {
-	for _, c := range []struct {
-		name  string
-		log   func(seed uint64) []fsm.Entry
-		seeds uint64
-		// A digest protects only the rules that its logs reach, so they must have these verdicts, accepted commands and states.
-		reaches []string
-		digest  string
-	}{
+	requireReplays(t, fsm.Level5, []replayCase{
 		{"mixed", mixedLog, 6, []string{"FEATURE_LEVEL", "resize-group", "reshard", "report-barrier", "report-exit"}, "98e1b3d74a0bfa8586dfbba7d17782ed086cdb854d82964f1a3e192078452099"},
 		{"resizes", resizeLog, 12, []string{
 			"RESIZE_UNSUPPORTED", "RESIZE_TOO_LARGE", "GROUP_RESIZED", "GROUP_RESIZING", "LIMIT_REACHED",
@@ -41,21 +34,40 @@ func TestLevel5ReplaysRandomLogsAsReleased(t *testing.T) {
 			"standing 1", "standing 2", "standing 3", "standing 4", "standing 5",
 		}, "df5c5af3db9c5023d70a110780ebfd73693e3a5cba0516c805908c7fa6c9f618"},
 		{"replaced tables", tableReplacementLog, 30, []string{"standing 3", "standing 4", "standing 5"}, "448f5d889ceef0ea4390423996fe0da9923f8b11f9522049d6eea4ea3314a621"},
-	} {
+	})
+}
+
+type replayCase struct {
+	name  string
+	log   func(seed uint64, level uint32) []fsm.Entry
+	seeds uint64
+	// A digest protects only the rules that its logs reach, so they must have these verdicts, accepted commands and states.
+	reaches []string
+	digest  string
+}
+
+func requireReplays(t *testing.T, level uint32, cases []replayCase) {
+	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
 			sum, seen := sha256.New(), map[string]bool{}
+			note := func(state string, is bool) {
+				if is {
+					seen[state] = true
+				}
+			}
 			for seed := range c.seeds {
 				s := fsm.New()
-				for _, e := range c.log(seed) {
+				for _, e := range c.log(seed, level) {
 					for i, v := range replayEntry(t, sum, s, e) {
 						kind := e.Proposals[i].Command.Kind()
 						seen[v.Reason.String()] = true
 						seen[kind.String()] = seen[kind.String()] || v.OK()
 					}
 					noteShardStates(s, seen)
-					noteLevel5States(s, seen)
+					noteLevel5States(s, note)
+					noteLevel6States(s, note)
 				}
-				require.EqualValues(t, fsm.Level5, s.Meta().Level)
+				require.Equal(t, level, s.Meta().Level)
 				require.NoError(t, logcodec.WriteSnapshot(sum, s.View()))
 			}
 			for _, what := range c.reaches {
@@ -66,12 +78,7 @@ func TestLevel5ReplaysRandomLogsAsReleased(t *testing.T) {
 	}
 }
 
-func noteLevel5States(s *fsm.State, seen map[string]bool) {
-	note := func(state string, is bool) {
-		if is {
-			seen[state] = true
-		}
-	}
+func noteLevel5States(s *fsm.State, note func(state string, is bool)) {
 	for op := range s.Operators() {
 		note("warming move", op.Warming && op.Kind == fsm.OpMove)
 		note("warming split", op.Warming && op.Kind == fsm.OpSplit)

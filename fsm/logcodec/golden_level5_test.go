@@ -37,6 +37,9 @@ func (l *levelLog) crashWorkers() {
 		l.apply(fsm.Level1, &fsm.Tick{ElapsedMS: 900})
 		l.apply(fsm.Level1, &fsm.ReportExit{Node: worker.Name, BootID: "boot", Exit: fsm.Exit{Incarnation: worker.Incarnation, WaitedMS: 200}})
 	}
+	if l.level > fsm.Level5 { // later levels record losses instead
+		return
+	}
 	group, _ := l.state.Group("crashing")
 	shard, _, _ := l.state.Shard(group, "0")
 	l.requireSet(group.WorkerCrashes, "Count", "LifeMS", "FirstMS", "LastMS", "IdleMS", "Idle", "Alike", "TypicalMS", "Last")
