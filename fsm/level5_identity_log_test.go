@@ -14,9 +14,13 @@ type identityLog struct {
 	replaces bool
 }
 
-func tableIdentityLog(seed uint64, level uint32) []fsm.Entry { return recordIdentities(seed, level, false) }
+func tableIdentityLog(seed uint64, level uint32) []fsm.Entry {
+	return recordIdentities(seed, level, false)
+}
 
-func tableReplacementLog(seed uint64, level uint32) []fsm.Entry { return recordIdentities(seed, level, true) }
+func tableReplacementLog(seed uint64, level uint32) []fsm.Entry {
+	return recordIdentities(seed, level, true)
+}
 
 // recordIdentities upgrades half of its logs with tables that level 4 has left without ids.
 func recordIdentities(seed uint64, level uint32, replaces bool) []fsm.Entry {
