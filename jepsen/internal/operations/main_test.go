@@ -20,6 +20,7 @@ import (
 	"github.com/weir-project/weir/internal/testing/process"
 	"github.com/weir-project/weir/jepsen/hosts"
 	"github.com/weir-project/weir/jepsen/internal/release"
+	"github.com/weir-project/weir/jepsen/internal/upgrade/shardworker"
 )
 
 const (
@@ -42,6 +43,8 @@ func run(m *testing.M) (int, error) {
 	switch {
 	case filepath.Base(os.Args[0]) == "systemctl":
 		return 0, systemctl(os.Args[1:])
+	case os.Args[0] == consumerProgram:
+		return 0, shardworker.Main(os.Args[1])
 	case os.Getenv(workDirVar) != "":
 		code, done, why := hosts.Isolate()
 		if done {

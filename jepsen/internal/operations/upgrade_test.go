@@ -19,6 +19,8 @@ const (
 	groupsLevel = 4
 	// resizeLevel is that of the first release with resizing and a Python package.
 	resizeLevel = 5
+	// cursorLevel is that of the first release with cursors and failsafe mode.
+	cursorLevel = 6
 	// rolloutRate is the number of moves requested each second. It keeps operators in flight during every restart. The full load
 	// would saturate a slow machine, where the test would then take many times as long and have as many more verdicts to verify.
 	rolloutRate = 50
@@ -27,7 +29,7 @@ const (
 func TestRollingUpgrade(t *testing.T) {
 	for _, from := range release.All {
 		t.Run(from.Version, func(t *testing.T) {
-			isolated(t, func(t *testing.T) { rollingUpgrade(t, from) }, withRelease(t, from))
+			isolated(t, func(t *testing.T) { rollingUpgrade(t, from) }, withRelease(t, from), withReleasedConsumer(t, from))
 		})
 	}
 }
@@ -39,6 +41,8 @@ type rollout struct {
 	load *load
 	// group is nil if the release has no shard groups.
 	group *shardGroup
+	// consumers is nil if the release has no cursors.
+	consumers *consumers
 	// level is the release's feature level, which the cluster must keep.
 	level uint32
 
@@ -57,13 +61,19 @@ func rollingUpgrade(t *testing.T, from release.Release) {
 	if r.level >= groupsLevel {
 		r.group = r.startGroup(from, previous)
 	}
+	if r.level >= cursorLevel {
+		r.consumers = r.startConsumers()
+	}
 	r.startWorkers()
 	r.feed, r.load = r.startFileFeed(), r.startLoad(rolloutRate, 2*rolloutRate, 1, workers)
 	r.resizeGroup()
 	r.load.runFor(2)
 
-	for _, binary := range []string{current, previous, current} {
+	for i, binary := range []string{current, previous, current} {
 		r.swapServers(binary)
+		if r.consumers != nil && i < 2 { // once with old workers and new servers, and once the other way round
+			r.consumers.surviveOutage()
+		}
 		r.resizeGroup() // the nodes still run the other version, and the next servers must continue from this resize
 		r.swapNodes(binary)
 		r.verifyWork()
@@ -85,6 +95,9 @@ func rollingUpgrade(t *testing.T, from release.Release) {
 	}
 	if r.level >= resizeLevel {
 		count(t, "resizes", r.resizes, 5)
+	}
+	if r.consumers != nil {
+		count(t, "events handled exactly once", r.consumers.finish(), 100)
 	}
 }
 
@@ -138,6 +151,9 @@ func (r *rollout) swapNodes(binary string) {
 	if r.group != nil {
 		r.group.swapWorkers(binary)
 	}
+	if r.consumers != nil {
+		r.consumers.swapWorkers(binary)
+	}
 }
 
 func (r *rollout) resizeGroup() {
@@ -145,12 +161,18 @@ func (r *rollout) resizeGroup() {
 		r.group.resize()
 		r.resizes++
 	}
+	if r.consumers != nil {
+		r.consumers.resize(r.group.count)
+	}
 }
 
 func (r *rollout) verifyWork() {
 	r.feed.verify()
 	if r.group != nil {
 		r.group.verify()
+	}
+	if r.consumers != nil {
+		r.consumers.verify()
 	}
 }
 
