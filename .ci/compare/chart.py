@@ -7,6 +7,7 @@ fields that Kubernetes does not let an upgrade change, and its pods must find th
 """
 
 import json
+import re
 import subprocess
 import sys
 from collections.abc import Iterable, Iterator
@@ -23,6 +24,7 @@ EXAMPLE: Values = {
     "image": "registry.example/weir:1",
     "imagePullPolicy": "Never",
     "imagePullSecrets": [{"name": "pull"}],
+    "userId": 20002,
     "servers": ["a", "b"],
     "server.storage": "5Gi",
     "server.storageClass": "fast",
@@ -33,11 +35,20 @@ EXAMPLE: Values = {
     "agent.env": [{"name": "PGPASSFILE", "value": "/passwords/pgpass"}],
     "agent.volumes": [{"name": "passwords", "secret": {"secretName": "passwords"}}],
     "agent.volumeMounts": [{"name": "passwords", "mountPath": "/passwords"}],
+    "helpers.resources": {"limits": {"memory": "128Mi"}},
+    "helpers.podAnnotations": {"team": "platform"},
+    "helpers.podLabels": {"tier": "helpers"},
+    "helpers.rollbackSeconds": 120,
+    "networkPolicy.enabled": True,
+    "networkPolicy.clients": [{"podSelector": {"matchLabels": {"app": "client"}}}],
+    "networkPolicy.scrapers": [{"podSelector": {"matchLabels": {"app": "prometheus"}}}],
     "tls.source": "cert-manager",
     "tls.validDays": 30,
     "tls.issuerRef.name": "ca",
     "tls.issuerRef.kind": "ClusterIssuer",
     "tls.issuerRef.group": "cert-manager.io",
+    "tls.trustBundle.configMap": "trusted",
+    "tls.trustBundle.key": "bundle.pem",
     "backup.claim": "backups",
     "backup.schedule": "0 3 * * *",
     "backup.restore": "weir.backup",
@@ -117,7 +128,10 @@ def manifest_facts(manifest: str) -> Iterator[str]:
         facts += [f"has the port {port['name']} {port['port']}" for port in field(item, "spec.ports") or []]
         if pod := field(item, "spec.template.spec") or field(item, "spec.jobTemplate.spec.template.spec"):
             facts += pod_facts(pod)
-        yield from (f"{kind} {metadata['namespace']}/{metadata['name']} {fact}" for fact in facts)
+        name = metadata["name"]
+        if kind == "Job":  # a Job cannot be changed, so its name ends with a hash that differs in each version
+            name = re.sub(r"-[0-9a-f]{10}$", "-HASH", name)
+        yield from (f"{kind} {metadata['namespace']}/{name} {fact}" for fact in facts)
 
 
 class Chart:
