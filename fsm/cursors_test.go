@@ -28,8 +28,10 @@ func TestNewerCursorsReplaceAndDisplaceOlderOnes(t *testing.T) {
 func TestCursorsReachEveryLaterOwnerOfTheKeys(t *testing.T) {
 	c := newCountedCluster(t)
 	record := &fsm.RecordCursors{Shards: []fsm.ShardCursors{
-		{Dispatcher: c.id("0"), Cursors: "a=1"}, {Dispatcher: c.id("2"), Cursors: "b=2"},
-		{Dispatcher: 1, Cursors: "of-a-changefeed=3"}, {Dispatcher: 999, Cursors: "gone=4"},
+		{Dispatcher: c.id("0"), Cursors: "a=1"},
+		{Dispatcher: c.id("2"), Cursors: "b=2"},
+		{Dispatcher: 1, Cursors: "of-a-changefeed=3"},
+		{Dispatcher: 999, Cursors: "gone=4"},
 	}}
 	require.Equal(t, fsm.FeatureLevel, c.do(record).Reason)
 	c.ok(&fsm.AnnounceServer{Server: "s1", HighestLevel: fsm.Level7})

@@ -263,3 +263,15 @@ func TestConfirmationsAndBatchesPrepareNoFurtherStatements(t *testing.T) {
 		require.Equal(t, 1, prepared("SELECT shard, last_sequence%"), fmt.Sprint("after ", r.writes(), " events"))
 	})
 }
+
+func TestAClaimRefusesATableWithoutItsPrimaryKey(t *testing.T) {
+	python := newPythonPackage(t, repository).client("psycopg2", "cursor")
+	each(t, []target{postgres15}, func(t *testing.T, r *rig) {
+		stale, owned := r.twoOwners(1)
+		require.NoError(t, r.write(r.db, stale[0]))
+		r.exec("ALTER TABLE weir_shard_fence DROP CONSTRAINT weir_shard_fence_pkey; INSERT INTO weir_shard_fence TABLE weir_shard_fence")
+		for _, c := range []client{standard, python} {
+			require.Regexp(t, "SHARD_FENCE_UNAVAILABLE.*two rows", c.open(r, func(string) {}).write(owned[0], func() {}))
+		}
+	})
+}

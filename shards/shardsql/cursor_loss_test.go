@@ -130,3 +130,21 @@ func TestACursorThatCannotAdvanceBacksOff(t *testing.T) {
 		require.Greater(t, time.Since(began), 300*time.Millisecond, "six pauses, which double from at least 5 ms")
 	})
 }
+
+// The restore leaves the claim and the shard's own row as they are.
+func TestACursorNoticesThatARestoreHasRewoundItsPredecessors(t *testing.T) {
+	each(t, cursorTargets, func(t *testing.T, r *rig) {
+		next, _ := r.worker("w", 1)
+		require.NoError(t, r.consumeUpTo(10, next()))
+		r.Reshard("g", 2, "0")
+		heir, restored := next(), false
+		require.NoError(t, r.consume(r.pool(1), heir, func(tx *sql.Tx, c *shardsql.Cursor) error {
+			if restored {
+				return takeUpTo(12, heir, c, execIn(tx))
+			}
+			restored = true
+			return statements("DELETE FROM writes", "UPDATE weir_shard_cursor SET last_id = 0").in(r, tx)
+		}))
+		r.requireEachOnce(6)
+	})
+}

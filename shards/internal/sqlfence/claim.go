@@ -97,11 +97,15 @@ func (s store) survey(ctx context.Context) (survey, error) {
 		return survey{}, err
 	}
 	for _, r := range rows {
+		own := &found.key
 		if r.Name[len(s.Group)] == '/' {
-			found.owner = r
-		} else {
-			found.key = r
+			own = &found.owner
 		}
+		if own.Cluster != "" { // each of two owners could then hold a row of its own
+			return survey{}, fmt.Errorf("%w: %s has two rows %q, as after a restore beside running workers; pause the group, "+
+				"delete its rows, and add the table's primary key", ErrUnavailable, Table, r.Name)
+		}
+		*own = r
 	}
 	found.overlaps, found.ordered, err = s.readOverlaps(ctx)
 	if err != nil {

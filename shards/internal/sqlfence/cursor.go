@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 )
 
 // ErrCursorMoved means that the shard's row differs from the Cursor, which must be opened again.
@@ -16,7 +17,7 @@ var ErrCursorMoved = errors.New("another transaction or a restore has changed th
 type Cursor struct {
 	// Stored is the position in the shard's own row.
 	Stored Position
-	// Inherited cannot change while the owner can commit, because its claim has fenced every writer of those rows.
+	// Inherited has no writer while the owner can commit, because its claim has fenced them. Only a restore changes those rows.
 	Inherited Positions
 	// Origin tells this cursor from one of the same name that was created after its loss.
 	Origin string
@@ -57,25 +58,54 @@ func (c *Cursor) Start() Position {
 // Verify returns ErrCursorMoved if the copy is outdated. It locks nothing. Without it, a shard whose database has gone back in time
 // would overlook the events before its remembered position.
 func (c *Cursor) Verify(ctx context.Context, tx Tx) error {
-	statement := c.owner.expand(cursorRead+cursorUnchanged, c.ownValues())
-	// Only PostgreSQL's Exec counts selected rows. It needs that too, because pgx would prepare and keep a query for each position.
-	if std, ok := tx.(StdTx); ok && c.owner.Dialect != PostgreSQL {
-		rows, err := query(ctx, std.Tx, statement, (*cursorRow).fields)
-		return unmoved(int64(len(rows)), err)
-	}
-	return unmoved(tx.Exec(ctx, statement))
+	return c.expectRows(ctx, tx, 1, c.owner.expand(cursorRead+cursorUnchanged, c.ownValues()))
 }
 
 // Advance writes a higher position, unless a concurrent transaction has done so first. The caller updates Stored after the commit.
 func (c *Cursor) Advance(ctx context.Context, tx Tx, to Position) error {
+	if err := c.verifyInherited(ctx, tx); err != nil {
+		return err
+	}
 	more := c.ownValues()
 	more["new_sequence"] = strconv.FormatInt(to.Sequence, 10)
 	more["new_id"] = strconv.FormatInt(to.ID, 10)
-	return unmoved(tx.Exec(ctx, c.owner.expand(cursorAdvance+cursorUnchanged, more)))
+	rows, err := tx.Exec(ctx, c.owner.expand(cursorAdvance+cursorUnchanged, more))
+	return unmoved(rows == 1, err)
 }
 
-func unmoved(rows int64, err error) error {
-	if err == nil && rows == 0 {
+// verifyInherited checks the rows that have let the transaction skip events. A restore can rewind them, and yet leave the claim and the
+// shard's own row as they are. Once that row has passed them, this sends nothing.
+func (c *Cursor) verifyInherited(ctx context.Context, tx Tx) error {
+	var ahead []string
+	for count, rows := range c.Inherited {
+		for number, at := range rows {
+			if at.Compare(c.Stored) > 0 {
+				ahead = append(ahead, c.owner.expand(cursorSameRow, c.valuesAt(count, decimal(number), at)))
+			}
+		}
+	}
+	for part := range slices.Chunk(ahead, batch) {
+		more := c.values(0)
+		more["same_rows"] = strings.Join(part, " OR ")
+		if err := c.expectRows(ctx, tx, len(part), c.owner.expand(cursorReadSame, more)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *Cursor) expectRows(ctx context.Context, tx Tx, want int, statement string) error {
+	// Only PostgreSQL's Exec counts selected rows. It needs that too, because pgx would prepare and keep a query for each position.
+	if std, ok := tx.(StdTx); ok && c.owner.Dialect != PostgreSQL {
+		rows, err := query(ctx, std.Tx, statement, (*cursorRow).fields)
+		return unmoved(len(rows) == want, err)
+	}
+	rows, err := tx.Exec(ctx, statement)
+	return unmoved(rows == int64(want), err)
+}
+
+func unmoved(found bool, err error) error {
+	if err == nil && !found {
 		return ErrCursorMoved
 	}
 	return err
@@ -85,12 +115,14 @@ func (c *Cursor) values(count uint64, shards ...string) values {
 	return values{"cursor": c.owner.Dialect.literal(c.name), "count": decimal(count), "shards": c.owner.Dialect.list(shards)}
 }
 
-func (c *Cursor) ownValues() values {
-	more := c.values(c.owner.Modulus, c.owner.Shard)
-	more["sequence"] = strconv.FormatInt(c.Stored.Sequence, 10)
-	more["id"] = strconv.FormatInt(c.Stored.ID, 10)
+func (c *Cursor) valuesAt(count uint64, shard string, at Position) values {
+	more := c.values(count, shard)
+	more["sequence"] = strconv.FormatInt(at.Sequence, 10)
+	more["id"] = strconv.FormatInt(at.ID, 10)
 	return more
 }
+
+func (c *Cursor) ownValues() values { return c.valuesAt(c.owner.Modulus, c.owner.Shard, c.Stored) }
 
 type cursorRow struct {
 	shard string

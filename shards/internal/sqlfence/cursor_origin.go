@@ -16,9 +16,13 @@ import (
 // ErrCursorLost means that the database no longer has the cursor that the shard has used.
 var ErrCursorLost = errors.New("SHARD_CURSOR_LOST")
 
-// originOfRelease050 stands for a cursor that has rows but no origin, as release 0.5.0 creates it. It is not random, so that a backup
-// from that time still has it.
-const originOfRelease050 = "0"
+const (
+	// originOfRelease050 stands for a cursor that has rows but no origin, as release 0.5.0 creates it. It is not random, so that a backup
+	// from that time still has it.
+	originOfRelease050 = "0"
+	// anyOrigin is inserted by an administrator who accepts the loss. One statement thus serves all shards, whose origins may differ.
+	anyOrigin = "any"
+)
 
 // findOrigin verifies the Origin if there is one, and otherwise chooses it. Afterwards the database has its row.
 func (c *Cursor) findOrigin(ctx context.Context, s store) error {
@@ -36,7 +40,7 @@ func (c *Cursor) findOrigin(ctx context.Context, s store) error {
 		found = []string{originOfRelease050}
 	}
 	switch {
-	case c.Origin != "" && !slices.Contains(found, c.Origin):
+	case c.Origin != "" && !slices.Contains(found, c.Origin) && !slices.Contains(found, anyOrigin):
 		return c.lost()
 	case c.Origin != "":
 	case len(found) > 0:
@@ -47,7 +51,7 @@ func (c *Cursor) findOrigin(ctx context.Context, s store) error {
 	if slices.Contains(origins, c.Origin) {
 		return nil
 	}
-	return c.insert(ctx, s.conn, c.originValues())
+	return c.insert(ctx, s.conn, c.originValues(c.Origin))
 }
 
 // hasRows creates the table only for a first use. An empty table would be in the way of the restore of a lost one.
@@ -71,14 +75,15 @@ func (c *Cursor) hasRows(ctx context.Context, s store) (bool, error) {
 	return len(rows) > 0, s.explainUnreadable("weir_shard_cursor", err, creation)
 }
 
-func (c *Cursor) originValues() values {
-	more := c.values(0, c.Origin)
+func (c *Cursor) originValues(origin string) values {
+	more := c.values(0, origin)
 	more["count"] = "-1"
 	return more
 }
 
 func (c *Cursor) lost() error {
+	const remedy = "INSERT INTO weir_shard_cursor VALUES (${group}, ${cursor}, ${count}, ${shards}, 0, 0)"
 	return fmt.Errorf("%w: the shard has used the cursor %q, which the database no longer has; restore the table weir_shard_cursor. "+
-		"To handle all events again on purpose, rename the cursor, or apply the output of `weir sql ddl` and run: %s",
-		ErrCursorLost, c.name, c.owner.expand("INSERT INTO weir_shard_cursor VALUES (${group}, ${cursor}, ${count}, ${shards}, 0, 0)", c.originValues()))
+		"To handle all events again on purpose, rename the cursor, or apply the output of `weir sql ddl`, grant access again, and run: %s",
+		ErrCursorLost, c.name, c.owner.expand(remedy, c.originValues(anyOrigin)))
 }

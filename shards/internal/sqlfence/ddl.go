@@ -58,6 +58,9 @@ func (s store) explainUnreadable(table string, read, creation error) error {
 	if s.Dialect.Classify(read) != Refused {
 		return read
 	}
+	if creation != nil {
+		read = fmt.Errorf("%w; %w", read, creation)
+	}
 	return fmt.Errorf("%w: cannot read or create the table %s; apply the output of `weir sql ddl`, and grant SELECT, INSERT and UPDATE "+
-		"on the table: %w", ErrUnavailable, table, errors.Join(read, creation))
+		"on the table: %w", ErrUnavailable, table, read)
 }

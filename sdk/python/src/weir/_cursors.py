@@ -13,7 +13,7 @@ class UsedCursors:
         self._new: dict[str, str] = {}
 
     def origin(self, name: str) -> str:
-        return self._recorded.get(name) or self._new.get(name, "")
+        return self._recorded.get(name, self._new.get(name, ""))
 
     def note(self, name: str, origin: str) -> None:
         """The origin must be committed at the database."""

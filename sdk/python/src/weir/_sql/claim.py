@@ -121,7 +121,13 @@ class Claimer:
         It reads its own rows first. If those have its token, every overlapping claim that it misses will see them.
         """
         names = [self.key_row, self._link.owner_row]
-        found = {row.name: row for row in self._read_or_create(self._is_one_of(names))}
+        found: dict[str, Row] = {}
+        for row in self._read_or_create(self._is_one_of(names)):
+            if found.setdefault(row.name, row) is not row:  # each of two owners could then hold a row of its own
+                raise WeirError(
+                    "SHARD_FENCE_UNAVAILABLE", f"{sql.TABLE} has two rows {row.name!r}, as after a restore beside "
+                    "running workers; pause the group, delete its rows, and add the table's primary key",
+                )
         overlaps, ordered = self._read_overlaps()
         if rejection := self._rejection([*found.values(), *overlaps]):
             raise rejection

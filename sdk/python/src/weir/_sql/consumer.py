@@ -18,10 +18,12 @@ from weir._sql.positions import Inherited, Position
 BATCH = 500
 # Stands for a cursor that has rows but no origin. It is not random, so that a backup from that time still has it.
 ORIGIN_OF_RELEASE_050 = "0"
+# An administrator who accepts a loss inserts this. One statement thus serves all shards, whose origins may differ.
+ANY_ORIGIN = "any"
 
 
 class Moved(Exception):
-    """A concurrent transaction has advanced the cursor, so this one must roll back."""
+    """A concurrent transaction or a restore has changed the cursor, so this one must roll back."""
 
 
 class Unreadable(Exception):
@@ -33,8 +35,9 @@ class Consumer:
         if not re.fullmatch(r"[A-Za-z0-9_.-]{1,64}", name):
             raise misused(f"{name!r} cannot name a cursor; use 1 to 64 letters, digits, dots, hyphens or underscores")
         self._name = name
-        # These rows cannot change while the owner can commit, because its claim has fenced their writers.
+        # These rows have no writer while the owner can commit, because its claim has fenced them.
         self._inherited: Inherited | None = None
+        self._expected: Position | None = None  # in the shard's own row
         self._creation: str | None = None  # the result of create_table
         self._new_origin = secrets.token_hex(8)
 
@@ -56,8 +59,9 @@ class Consumer:
     def handle(self, link: Link, function: Callable[[Cursor], object]) -> int | None:
         """Runs in a fenced transaction. Returns the number of events taken, or None if the shard is idle."""
         stored = self._read_own(link)
-        if stored is None:
-            self._inherited = None  # the other rows may have been deleted too
+        if stored is None or stored != self._expected:
+            self._inherited = None  # a restore may have changed the other rows too
+        self._expected = stored
         if not self._inherited and not self._has_origin(link):
             return 0  # the origin commits before the cluster learns of it
         if stored is None:
@@ -70,10 +74,27 @@ class Consumer:
         last = cursor._last
         if last == cursor.after:
             return None
+        self._verify_inherited(link, self._inherited, stored)
+        self._expected = last
         positions = {"sequence": stored.sequence, "id": stored.id, "new_sequence": last.sequence, "new_id": last.id}
         if not link.execute(sql.ADVANCE + sql.UNCHANGED, **self._own(link), **positions):
             raise Moved
         return cursor._taken
+
+    def _verify_inherited(self, link: Link, inherited: Inherited, stored: Position) -> None:
+        """Checks the rows that have let the transaction skip events. Once the own row has passed them, there are none.
+
+        A restore can rewind them, and yet leave the claim and the shard's own row as they are.
+        """
+        ahead = [
+            link.expand(sql.SAME_ROW, count=keys.count, shards=f"'{keys.number}'", sequence=at.sequence, id=at.id)
+            for keys, at in inherited.rows.items() if at > stored
+        ]
+        for first in range(0, len(ahead), BATCH):
+            part = ahead[first:first + BATCH]
+            if len(link.query(sql.READ_SAME, same_rows=" OR ".join(part), **self._own(link))) != len(part):
+                self._inherited = None
+                raise Moved
 
     def _listed(self, link: Link) -> str:
         """Names the cursor for the cluster. Another kind of database cannot be a copy of this one."""
@@ -93,7 +114,7 @@ class Consumer:
                 raise
             origin = ownership_of(link.shard).cursors.origin(self._listed(link))
             if origin and is_missing_table(error):
-                raise self._lost(link, origin) from error
+                raise self._lost(link) from error
             if self._inherited:
                 raise
             if not origin and self._creation is None:  # an empty table would be in the way of a lost one's restore
@@ -113,8 +134,8 @@ class Consumer:
         stored = [origin for origin, in link.query(sql.ORIGINS, **self._own(link))]
         found = stored or [ORIGIN_OF_RELEASE_050] * has_rows
         origin = cursors.origin(self._listed(link))
-        if origin and origin not in found:
-            raise self._lost(link, origin)
+        if origin and origin not in found and ANY_ORIGIN not in found:
+            raise self._lost(link)
         origin = origin or (found[0] if found else self._new_origin)
         if origin not in stored:
             self._insert(link, self._values(link, -1, [origin]))
@@ -122,13 +143,14 @@ class Consumer:
         cursors.note(self._listed(link), origin)
         return True
 
-    def _lost(self, link: Link, origin: str) -> WeirError:
+    def _lost(self, link: Link) -> WeirError:
         statement = "INSERT INTO weir_shard_cursor VALUES (${group}, ${cursor}, ${count}, ${shards}, 0, 0)"
         return WeirError(
             "SHARD_CURSOR_LOST",
             f'the shard has used the cursor "{self._name}", which the database no longer has; restore the table '
             "weir_shard_cursor. To handle all events again on purpose, rename the cursor, or apply the output of "
-            f"`weir sql ddl` and run: {link.expand(statement, **self._values(link, -1, [origin]))}",
+            "`weir sql ddl`, grant access again, and run: "
+            + link.expand(statement, **self._values(link, -1, [ANY_ORIGIN])),
         )
 
     def _inherit(self, link: Link) -> Inherited:

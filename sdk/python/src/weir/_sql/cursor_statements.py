@@ -28,6 +28,11 @@ WHERE group_name = ${group} AND cursor_name = ${cursor} AND shard_count = -1 ORD
 READ = """SELECT shard, last_sequence, last_id FROM weir_shard_cursor
 WHERE group_name = ${group} AND cursor_name = ${cursor} AND shard_count = ${count} AND shard IN (${shards})"""
 
+READ_SAME = """SELECT shard, last_sequence, last_id FROM weir_shard_cursor
+WHERE group_name = ${group} AND cursor_name = ${cursor} AND (${same_rows})"""
+
+SAME_ROW = "shard_count = ${count} AND shard = ${shards} AND last_sequence = ${sequence} AND last_id = ${id}"
+
 ADVANCE = """UPDATE weir_shard_cursor SET last_sequence = ${new_sequence}, last_id = ${new_id}
 WHERE group_name = ${group} AND cursor_name = ${cursor} AND shard_count = ${count} AND shard IN (${shards})"""
 

@@ -23,13 +23,13 @@ class Inherited:
     """The cursor rows that overlap a shard. A key's position is the highest of the rows that contain it."""
 
     def __init__(self, shard: Keys, rows: dict[Keys, Position]) -> None:
-        self._rows = rows
+        self.rows = rows
         self._counts = {keys.count for keys in rows}
         self.lowest = self._lowest(shard)
 
     def covers(self, hash: int, at: Position) -> bool:
         """Reports whether an event has been handled."""
-        return any(self._rows.get(Keys(hash % count, count), Position()) >= at for count in self._counts)
+        return any(self.rows.get(Keys(hash % count, count), Position()) >= at for count in self._counts)
 
     def _lowest(self, shard: Keys) -> Position:
         """Adds rows, highest first, until they contain all the shard's keys.
@@ -37,7 +37,7 @@ class Inherited:
         Leaving out a row can only lower the result, and the shard then reads events that `covers` filters out.
         """
         missing = bytearray([1])  # item i stands for the hashes number + i * count, with the length as the period
-        for keys, at in sorted(self._rows.items(), key=lambda row: row[1], reverse=True):
+        for keys, at in sorted(self.rows.items(), key=lambda row: row[1], reverse=True):
             divisor = math.gcd(shard.count, keys.count)
             step = keys.count // divisor
             first = (keys.number - shard.number) // divisor * pow(shard.count // divisor, -1, step) % step
