@@ -254,14 +254,14 @@ def test_a_cursor_that_cannot_advance_backs_off(store):
     assert calls[-1] - calls[0] > 0.15, "five pauses, which double from at least 5 ms"
 
 
-@pytest.mark.parametrize("before_the_restore", [10, 12], ids=["the own row is unchanged", "the own row had passed"])
-def test_a_cursor_notices_that_a_restore_has_rewound_its_predecessors(store, before_the_restore):
+@pytest.mark.parametrize("before, after", [(10, 14), (12, 10)], ids=["the own row is unchanged", "the own row had passed"])
+def test_a_cursor_notices_that_a_restore_has_rewound_its_predecessors(store, before, after):
     consume_batch(store, store.shard(1, "0", 1), 10)
     heir = store.shard(2, "0", 2)
     restored = []
 
     def batch(tx, cursor):
-        events = [n for n in range(cursor.after.id + 1, (14 if restored else before_the_restore) + 1) if n % 2 == 0]
+        events = [n for n in range(cursor.after.id + 1, (after if restored else before) + 1) if n % 2 == 0]
         for n in events:
             if cursor.take(n, (0, n)):
                 tx.execute(store.insert(n))
@@ -273,4 +273,4 @@ def test_a_cursor_notices_that_a_restore_has_rewound_its_predecessors(store, bef
             tx.execute(f"UPDATE weir_shard_cursor SET last_id = 0 WHERE group_name = '{store.group}'")
 
     store.db.consume(heir, "c", batch)
-    assert store.values() == list(range(2, 15, 2))
+    assert store.values() == list(range(2, after + 1, 2))
