@@ -254,7 +254,7 @@ def test_a_cursor_that_cannot_advance_backs_off(store):
     assert calls[-1] - calls[0] > 0.15, "five pauses, which double from at least 5 ms"
 
 
-@pytest.mark.parametrize("before, after", [(10, 14), (12, 10)], ids=["the own row is unchanged", "the own row had passed"])
+@pytest.mark.parametrize("before, after", [(10, 14), (12, 10)], ids=["own row unchanged", "own row had passed"])
 def test_a_cursor_notices_that_a_restore_has_rewound_its_predecessors(store, before, after):
     consume_batch(store, store.shard(1, "0", 1), 10)
     heir = store.shard(2, "0", 2)
