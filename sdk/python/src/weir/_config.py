@@ -106,9 +106,9 @@ class Config:
     """Lets fenced work continue while the cluster is unreachable. By default, all shards stop with the lease."""
     exit: Callable[[WeirError], object] | None = None
     """Replaces the exit after `stop_grace`. Only this worker then hands over its shards, and it ends with the error."""
-    forbid_ddl: bool = False
-    """Keeps the SQL fence from creating or upgrading its tables and functions. Apply `weir sql ddl` instead."""
     _link: Callable[[Any], Any] | None = field(default=None, repr=False, compare=False)  # weir.testing wraps channels
+    forbid_ddl: bool = field(default=False, kw_only=True)
+    """Keeps the SQL fence from creating or upgrading its tables and functions. Apply `weir sql ddl` instead."""
 
     def __post_init__(self) -> None:
         rules = [
