@@ -94,7 +94,8 @@ func (c *consumer[T]) open(ctx context.Context) error {
 			if err := call.link.connect(call.supervisor.waiting); err != nil {
 				return err
 			}
-			listed := call.link.dialect().String() + "." + c.name // another kind of database cannot be a copy of this one
+			// A group may start afresh at another kind of database, so the cluster compares only cursors of one kind.
+			listed := call.link.dialect().String() + "." + c.name
 			c.rows, err = call.claim.owner.Load().OpenCursor(call.supervisor.waiting, call.link.conn, c.name, call.shard.CursorOrigin(listed))
 			if err == nil {
 				call.shard.NoteCursor(listed, c.rows.Origin)

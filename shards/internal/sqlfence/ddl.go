@@ -44,7 +44,7 @@ func (d Dialect) cursorSchema() string {
 	return strings.ReplaceAll(cursorTable, "${text}", "TEXT")
 }
 
-// define sends all of a worker's DDL, so that one test forbids it.
+// define sends all of a worker's DDL, so that ForbidDDL is checked in one place.
 func (s store) define(ctx context.Context, statement string) error {
 	if s.ForbidDDL {
 		return errDDLForbidden

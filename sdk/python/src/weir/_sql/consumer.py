@@ -97,7 +97,7 @@ class Consumer:
                 raise Moved
 
     def _listed(self, link: Link) -> str:
-        """Names the cursor for the cluster. Another kind of database cannot be a copy of this one."""
+        """Names the cursor for the cluster, with the kind of database: a group may start afresh at another kind."""
         return f"{link.kind}.{self._name}"
 
     def _values(self, link: Link, count: int, shards: Sequence[str] = ()) -> dict[str, object]:

@@ -119,7 +119,7 @@ class Link(ABC):
         return self._count(self.expand(statement, **more))
 
     def define(self, statement: str, **more: object) -> None:
-        """Sends all of a worker's DDL, so that one test forbids it."""
+        """Sends all of a worker's DDL, so that `forbid_ddl` is checked in one place."""
         if ownership_of(self.shard).tenure.forbid_ddl:
             raise DDLForbidden("the worker is configured to run no DDL")
         self.execute(statement, **more)
