@@ -2,6 +2,7 @@ package server_test
 
 import (
 	"context"
+	"net"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,11 +18,31 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
+// withSlowPeers makes each message to another server take time. Fake time advances only while all goroutines wait, so without a delay
+// a request that circles between servers would never reach its deadline, and the test would hang instead of failing.
+func withSlowPeers(config *server.Config) {
+	dial := config.PeerDial
+	config.PeerDial = func(ctx context.Context, address string) (net.Conn, error) {
+		conn, err := dial(ctx, address)
+		if err != nil {
+			return nil, err
+		}
+		return slowConn{conn}, nil
+	}
+}
+
+type slowConn struct{ net.Conn }
+
+func (c slowConn) Write(p []byte) (int, error) {
+	time.Sleep(5 * time.Millisecond)
+	return c.Conn.Write(p)
+}
+
 // B79: s1 and s2 each consider the other the leader, but s3 is. A request to s1 is forwarded to s2 and fails there. Nothing
 // is proposed twice.
 func TestField_B79_TwoServersThatNameEachOtherDoNotLoop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := apitest.New(t, 3)
+		c := apitest.New(t, 3, withSlowPeers)
 		c.Log.Seed(t)
 		c.Lead("s3")
 		c.Server("s1").Believe("s2")
