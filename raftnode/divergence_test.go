@@ -376,7 +376,7 @@ func TestTrap_the_read_gate_rejects_where_VerifyLeader_passes(t *testing.T) {
 		old, next := depose(t, nodes)
 		require.Contains(t, next.fsm.all(), "v2")
 
-		cfg := Config{ID: "A", CommitTimeout: time.Second, ProposeTimeout: 5 * time.Second, Timers: clock.SystemTimers{}}
+		cfg := Config{ID: "A", CommitTimeout: time.Second, ProposeTimeout: 5 * time.Second, Clock: clock.NewBubble(), Timers: clock.SystemTimers{}}
 		n := &Node{cfg: cfg, raft: old.raft, transport: &transport{wire: old.net}, latch: newFaultLatch(), proposer: newProposer(&cfg)}
 		n.machine, n.lead = newMachine(&cfg, "", n.latch), &leadership{n: n}
 		n.lead.current.Store(&leaderTerm{term: old.raft.CurrentTerm()})
