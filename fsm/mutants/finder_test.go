@@ -46,8 +46,10 @@ func byEveryWorld(trouble string, catchers ...string) finder {
 	return finder{pkg: clusters, test: randomWorlds, trouble: trouble, catchers: catchers}
 }
 
-// byCluster runs one cluster or node test.
-func byCluster(pkg, test string) finder { return finder{pkg: pkg, test: test} }
+// byCluster runs one cluster or node test. The catchers identify the assertion, because a bug can also break a test's setup.
+func byCluster(pkg, test string, catchers ...string) finder {
+	return finder{pkg: pkg, test: test, catchers: catchers}
+}
 
 // byRun runs the jepsen program with the given arguments.
 func byRun(run string, catchers ...string) finder { return finder{run: run, catchers: catchers} }
@@ -194,10 +196,13 @@ func (l *runner) single(b *seededBug) detection {
 	case err != nil:
 		return detection{Why: err.Error()}
 	case len(run.failures) == 0:
-		return detection{Why: "the test passes"}
-	default:
-		return detection{By: "`" + b.show.test + "`", Message: failureMessage(&run.failures[0])}
+		return detection{Why: "no assertion of the test fails"}
 	}
+	msg := failureMessage(&run.failures[0])
+	if !b.show.expects(msg) {
+		return detection{Message: msg, Why: "the first failure is unrelated to the bug"}
+	}
+	return detection{By: "`" + b.show.test + "`", Message: msg}
 }
 
 // summary is the part of a run's summary that lists violations.
@@ -206,25 +211,32 @@ type summary struct {
 		Check      string   `json:"check"`
 		Count      int      `json:"count"`
 		Violations []string `json:"violations"`
+		// Timely is set if the violations are only missed deadlines, which a busy machine can cause without any bug.
+		Timely bool `json:"timely"`
 	} `json:"reports"`
+	// Violations are the harness's own findings, such as an exit or a timeout. They belong to no checker, so a catcher must match
+	// their text.
 	Violations []string `json:"violations"`
 }
 
-// verdicts returns the first violation of each failed checker, and the runner's own failures.
-func (s *summary) verdicts() (checks, msg []string) {
+// detection looks for the expected checker among those that have failed.
+func (s *summary) detection(show *finder) detection {
+	var others []string
 	for _, r := range s.Reports {
-		if r.Count > 0 {
-			checks, msg = append(checks, r.Check), append(msg, strings.Join(r.Violations[:min(1, len(r.Violations))], ""))
+		if r.Count == 0 {
+			continue
 		}
+		first := strings.Join(r.Violations[:min(1, len(r.Violations))], "")
+		if show.expects(r.Check) && !r.Timely {
+			return detection{By: r.Check, Message: first}
+		}
+		others = append(others, r.Check+": "+first)
 	}
-	if len(s.Violations) > 0 {
-		checks, msg = append(checks, runnerCheck), append(msg, s.Violations[0])
+	if i := slices.IndexFunc(s.Violations, show.expects); i >= 0 {
+		return detection{By: "the harness", Message: s.Violations[i]}
 	}
-	return checks, msg
+	return detection{Why: fmt.Sprintf("the run fails for an unrelated reason: %q", append(others, s.Violations...))}
 }
-
-// runnerCheck labels failures that the runner detects, such as an exit or a timeout.
-const runnerCheck = "the run itself"
 
 // process runs the jepsen program with a build that has the bug.
 func (l *runner) process(b *seededBug) detection {
@@ -236,13 +248,7 @@ func (l *runner) process(b *seededBug) detection {
 	case readErr != nil:
 		return detection{Why: fmt.Sprintf("the run aborted: %v: %s", err, abortReason(out))}
 	}
-	checks, msg := found.verdicts()
-	for i, check := range checks {
-		if b.show.expects(check) {
-			return detection{By: check, Message: msg[i]}
-		}
-	}
-	return detection{Why: fmt.Sprintf("the run fails for an unrelated reason: %v %v", checks, msg)}
+	return found.detection(&b.show)
 }
 
 // jepsen runs the harness against a binary, whose processes inherit the mutant number. The workers of shard groups are built by the

@@ -90,7 +90,7 @@ func TestSeededBugsAreFound(t *testing.T) {
 	}
 	for _, b := range missing {
 		s := l.find(b)
-		t.Logf("%-32s %6.1f s  %s %s%s", b.id, s.Seconds, s.By, s.Message, s.Why)
+		t.Logf("%-32s %6.1f s  %s%s: %.300s", b.id, s.Seconds, s.By, s.Why, s.Message)
 		if s.Why != "" {
 			t.Errorf("seeded bug %s survives: %s\n  %s", b.id, b.breaks, s.Why)
 		}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
+	"io"
 	"maps"
 	"os"
 	"os/exec"
@@ -44,9 +45,7 @@ func stages() []stage {
 }
 
 const (
-	// Timeouts for the build and for one test process.
 	buildTimeout = 15 * time.Minute
-	runTimeout   = 5 * time.Minute
 	// sampleSize is how many mutants the short run takes.
 	sampleSize = 5
 )
@@ -141,6 +140,8 @@ type runner struct {
 	dir      string
 	binaries map[string]string // by package
 	results  *resultsFile
+	// runTimeout bounds one test process.
+	runTimeout time.Duration
 	// test2json is the path of that tool. Running it through "go tool" each time would cost more than most mutants do.
 	test2json string
 	// program is weir with all seeded bugs compiled in, and harness is the jepsen program.
@@ -158,7 +159,10 @@ func newRunner(t *testing.T) *runner {
 	require.NoError(t, err)
 	tool, err := exec.CommandContext(t.Context(), "go", "tool", "-n", "test2json").Output()
 	require.NoError(t, err)
-	return &runner{t: t, root: abs, dir: dir, binaries: map[string]string{}, results: results, test2json: strings.TrimSpace(string(tool))}
+	return &runner{
+		t: t, root: abs, dir: dir, binaries: map[string]string{}, results: results,
+		runTimeout: 5 * time.Minute, test2json: strings.TrimSpace(string(tool)),
+	}
 }
 
 // overlay writes the files with all mutants in them, and returns the file that go build -overlay takes.
@@ -299,26 +303,38 @@ func (l *runner) discover(m *mutant, run testRun) {
 
 // run executes the tests of a stage in a process that has one mutant, or none for zero.
 func (l *runner) run(s stage, number int) (testRun, error) {
-	ctx, cancel := context.WithTimeout(l.t.Context(), runTimeout)
+	ctx, cancel := context.WithTimeout(l.t.Context(), l.runTimeout)
 	defer cancel()
-	args := append([]string{
-		"-t", l.binaries[s.pkg], "-test.v=test2json", "-test.timeout=" + runTimeout.String(),
-	}, s.args...)
-	cmd := exec.CommandContext(ctx, l.test2json, args...)
+	// The tests are a direct child, so that the timeout kills them. If test2json started them, they would outlive it, and a mutant
+	// that loops would take the processors and the memory from the mutants after it.
+	args := []string{"-test.v=test2json", "-test.timeout=" + (2 * l.runTimeout).String()} // in case this process is killed first
+	cmd := exec.CommandContext(ctx, l.binaries[s.pkg], append(args, s.args...)...)
 	cmd.Dir = filepath.Join(l.root, s.pkg)
 	cmd.Env = append(os.Environ(), fmt.Sprintf("%s=%d", mutantEnv, number))
-	var stderr bytes.Buffer
-	cmd.Stderr = &stderr
-	out, err := cmd.Output()
+	cmd.WaitDelay = time.Minute // a process that a killed test has started may keep the output open
+	out, err := cmd.CombinedOutput()
 	if ctx.Err() != nil {
-		return testRun{}, fmt.Errorf("the tests of %s have not ended after %s", s.pkg, runTimeout)
+		return testRun{}, fmt.Errorf("the tests of %s have not ended after %s", s.pkg, l.runTimeout)
 	}
-	run, readErr := readEvents(bytes.NewReader(out))
+	run, readErr := l.parse(out)
 	if readErr != nil {
 		return run, fmt.Errorf("read the output of the tests of %s: %w", s.pkg, readErr)
 	}
 	if err != nil && !run.panicked && len(run.failures) == 0 {
-		return run, fmt.Errorf("run the tests of %s: %w: %s", s.pkg, err, stderr.String())
+		return run, fmt.Errorf("run the tests of %s: %w: %s", s.pkg, err, lastLine(string(out)))
 	}
 	return run, nil
+}
+
+// parse reads the results from the output of a test binary.
+func (l *runner) parse(out []byte) (testRun, error) {
+	convert := exec.CommandContext(l.t.Context(), l.test2json)
+	// test2json holds a test's result back until the next framed line, and a binary that panics after a failure prints none.
+	const lastFramedLine = "\n\x16FAIL\n"
+	convert.Stdin = io.MultiReader(bytes.NewReader(out), strings.NewReader(lastFramedLine))
+	events, err := convert.Output()
+	if err != nil {
+		return testRun{}, err
+	}
+	return readEvents(bytes.NewReader(events))
 }

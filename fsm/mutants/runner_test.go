@@ -238,3 +238,16 @@ func TestMutantsAreSelectedBySampleOrKeyword(t *testing.T) {
 	}
 	require.Empty(t, choose("no such rule"))
 }
+
+func TestARunThatIsOnlyLateDetectsNothing(t *testing.T) {
+	show := byRun("run", "converges", "exited")
+	detect := func(text string) detection {
+		var s summary
+		require.NoError(t, json.Unmarshal([]byte(text), &s))
+		return s.detection(&show)
+	}
+	require.Equal(t, detection{By: "converges", Message: "stuck"}, detect(`{"reports": [{"check": "converges", "count": 1, "violations": ["stuck"]}]}`))
+	require.Contains(t, detect(`{"reports": [{"check": "converges", "count": 1, "violations": ["late"], "timely": true}]}`).Why, "late")
+	require.Contains(t, detect(`{"reports": [{"check": "converges"}], "violations": ["timed out"]}`).Why, "timed out")
+	require.Equal(t, detection{By: "the harness", Message: "s1 exited"}, detect(`{"violations": ["timed out", "s1 exited"]}`))
+}

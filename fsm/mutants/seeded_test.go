@@ -33,7 +33,7 @@ func replicaBugs() []seededBug {
 					"s.StableStore.SetUint64(key, value) })",
 			},
 			workload: "elections", fault: "crash between two candidates of a term",
-			show: byCluster(replicas, "TestAVoteOutlastsACrash"),
+			show: byCluster(replicas, "TestAVoteOutlastsACrash", "a second vote"),
 		},
 		{
 			mutant: mutant{
@@ -62,7 +62,7 @@ func replicaBugs() []seededBug {
 				new:  "if ",
 			},
 			workload: "concurrent reads and writes", fault: "delayed responses reach a deposed leader",
-			show: byCluster(replicas, "TestTrap_the_read_gate_rejects_where_VerifyLeader_passes"),
+			show: byCluster(replicas, "TestTrap_the_read_gate_rejects_where_VerifyLeader_passes", "the gate let a stale read through"),
 		},
 		{
 			mutant: mutant{
@@ -72,7 +72,7 @@ func replicaBugs() []seededBug {
 				new:  "return nil",
 			},
 			workload: "commands", fault: "the leader's disk is slow",
-			show: byCluster(replicas, "TestCommit_waits_for_the_disk_of_the_leader"),
+			show: byCluster(replicas, "TestCommit_waits_for_the_disk_of_the_leader", "is not greater than or equal to"),
 		},
 		{
 			mutant: mutant{
@@ -82,7 +82,7 @@ func replicaBugs() []seededBug {
 				new:  "var err error",
 			},
 			workload: "commands", fault: "a leader with a slow disk is deposed",
-			show: byCluster(replicas, "TestCommit_a_deposed_leader_finishes_its_write_before_it_enters_a_new_term"),
+			show: byCluster(replicas, "TestCommit_a_deposed_leader_finishes_its_write_before_it_enters_a_new_term", "is not greater than or equal to"),
 		},
 		{
 			mutant: mutant{
@@ -92,7 +92,7 @@ func replicaBugs() []seededBug {
 				new:  "if leading {",
 			},
 			workload: "queued commands", fault: "leadership is lost and won again",
-			show: byCluster(replicas, "TestField_B08_nothing_queued_by_an_old_leader_commits_in_another_term"),
+			show: byCluster(replicas, "TestField_B08_nothing_queued_by_an_old_leader_commits_in_another_term", "rejected without effect"),
 		},
 		{
 			mutant: mutant{
@@ -102,7 +102,7 @@ func replicaBugs() []seededBug {
 				new:  "c.recordError(contextError(ctx, ClassOverloaded, \"timed out waiting for the entry to commit\"))",
 			},
 			workload: "commands", fault: "the caller cancels while the entry is in flight",
-			show: byCluster(replicas, "TestPropose_with_a_context_that_ends_reports_whether_it_was_proposed"),
+			show: byCluster(replicas, "TestPropose_with_a_context_that_ends_reports_whether_it_was_proposed", "Target error should be in err chain"),
 		},
 		{
 			mutant: mutant{
@@ -112,7 +112,7 @@ func replicaBugs() []seededBug {
 				new:  "age > limit && l.current.Load() == nil",
 			},
 			workload: "commands", fault: "the leader's state machine hangs",
-			show: byCluster(replicas, "TestWatchdog_a_leader_whose_state_machine_hangs_steps_down"),
+			show: byCluster(replicas, "TestWatchdog_a_leader_whose_state_machine_hangs_steps_down", "until a server leads"),
 		},
 		{
 			mutant: mutant{
@@ -122,7 +122,7 @@ func replicaBugs() []seededBug {
 				new:  "_ = err\n\t\tg.observe(",
 			},
 			workload: "commands", fault: "the disk is full",
-			show: byCluster(replicas, "TestStore_that_fails_ends_the_server_and_the_others_continue"),
+			show: byCluster(replicas, "TestStore_that_fails_ends_the_server_and_the_others_continue", "An error is expected", "there is no fault"),
 		},
 		{
 			mutant: mutant{
@@ -133,7 +133,7 @@ func replicaBugs() []seededBug {
 				new: "f := &FaultError{Cause: FaultStore, What: what, Err: err}",
 			},
 			workload: "commands", fault: "the leader's disk hangs",
-			show: byCluster(replicas, "TestStore_that_hangs_ends_the_leader_so_that_another_takes_over"),
+			show: byCluster(replicas, "TestStore_that_hangs_ends_the_leader_so_that_another_takes_over", "there is no fault"),
 		},
 		{
 			mutant: mutant{
@@ -143,17 +143,19 @@ func replicaBugs() []seededBug {
 				new:  "if m.state.Meta().Index == 0 {\n\t\tm.state = state\n\t}\n\tm.hashes = newHashRing()",
 			},
 			workload: "commands", fault: "a follower is down until the log is compacted",
-			show: byCluster(replicas, "TestFollower_that_was_away_for_long_is_sent_a_snapshot"),
+			show: byCluster(replicas, "TestFollower_that_was_away_for_long_is_sent_a_snapshot", "has state"),
 		},
 		{
 			mutant: mutant{
 				id: "leads-before-it-has-caught-up", breaks: "a new leader serves before an entry of its own has been applied",
 				file: "raftnode/leadership.go",
 				old:  "err := l.proposeDirectly(tctx, term, &fsm.BeginTerm{Server: l.n.cfg.ID})",
-				new:  "err := tctx.Err()",
+				// The entry is still proposed, because the cluster would never be bootstrapped without it.
+				new: "short, stop := context.WithTimeout(tctx, time.Second)\n\t\t" +
+					"_ = l.proposeDirectly(short, term, &fsm.BeginTerm{Server: l.n.cfg.ID})\n\t\tstop()\n\t\terr := tctx.Err()",
 			},
 			workload: "reads and commands", fault: "a leader is elected that has not applied what is committed",
-			show: byCluster(replicas, "TestNewLeader_serves_nothing_before_its_state_has_caught_up"),
+			show: byCluster(replicas, "TestNewLeader_serves_nothing_before_its_state_has_caught_up", "Should be false"),
 		},
 		{
 			mutant: mutant{
@@ -163,7 +165,7 @@ func replicaBugs() []seededBug {
 				new:  "return true, age",
 			},
 			workload: "reads, sessions", fault: "a server is partitioned",
-			show: byCluster(replicas, "TestContact_is_lost_by_both_sides_of_a_partition_and_comes_back"),
+			show: byCluster(replicas, "TestContact_is_lost_by_both_sides_of_a_partition_and_comes_back", "a follower that is partitioned notices"),
 		},
 	}
 }
@@ -179,7 +181,7 @@ func serverBugs() []seededBug {
 				new:  "return v, nil",
 			},
 			workload: "Add against Move through two servers", fault: "the leader is lost between the two",
-			show: byCluster(clusters, "TestField_B01_TwoRacingAdmissions"),
+			show: byCluster(clusters, "TestField_B01_TwoRacingAdmissions", "two operators were admitted"),
 		},
 		{
 			mutant: mutant{
@@ -212,7 +214,7 @@ func serverBugs() []seededBug {
 				new:  "if _, mutates := req.(mutation); mutates && err == nil {",
 			},
 			workload: "requests through a follower", fault: "the leader is lost with the request",
-			show: byCluster("./api/server", "TestALeaderThatIsLostWhileItHasAForwardedRequestLeavesItUnknown"),
+			show: byCluster("./api/server", "TestALeaderThatIsLostWhileItHasAForwardedRequestLeavesItUnknown", "OUTCOME_UNKNOWN"),
 		},
 		{
 			mutant: mutant{
@@ -222,7 +224,7 @@ func serverBugs() []seededBug {
 				new:  "return err == nil && route.between <= hops",
 			},
 			workload: "requests", fault: "two servers each take the other for the leader",
-			show: byCluster("./api/server", "TestField_B79_TwoServersThatNameEachOtherDoNotLoop"),
+			show: byCluster("./api/server", "TestField_B79_TwoServersThatNameEachOtherDoNotLoop", "NOT_LEADER"),
 		},
 		{
 			mutant: mutant{
@@ -241,7 +243,7 @@ func serverBugs() []seededBug {
 				new:  "if silent < 3*Wait(n.Lease, n.Class, t.cfg.Class) {",
 			},
 			workload: "a stream of rows", fault: "the owner is lost in one of eight ways",
-			show: byCluster(clusters, "TestLease_OwnersFollowEachOtherInTime"),
+			show: byCluster(clusters, "TestLease_OwnersFollowEachOtherInTime", "the dispatcher runs on another node"),
 		},
 	}
 }
@@ -312,7 +314,7 @@ func nodeBugs() []seededBug {
 			},
 			// The writer must be lost between its write and its report, which random schedules rarely hit.
 			workload: "a stream with a barrier", fault: "the writer is fenced before its report is recorded",
-			show: byCluster(nodes, "TestRestartBeforeWrittenIsAcknowledgedBlocksAgain"),
+			show: byCluster(nodes, "TestRestartBeforeWrittenIsAcknowledgedBlocksAgain", `expected []string{"waiting"}`),
 		},
 		{
 			mutant: mutant{
@@ -322,7 +324,7 @@ func nodeBugs() []seededBug {
 				new:  "if first || set.Minimum.Less(at) {",
 			},
 			workload: "a stream with a barrier", fault: "an acknowledgement is late",
-			show: byCluster(nodes, "TestHazard_MinimumStaysBeforeTheBarrierUntilTheAck"),
+			show: byCluster(nodes, "TestHazard_MinimumStaysBeforeTheBarrierUntilTheAck", "expected fsm.Position"),
 		},
 		{
 			mutant: mutant{
@@ -332,7 +334,7 @@ func nodeBugs() []seededBug {
 				new:  "late := k.closing && k.writesDisabled.Load() && k.writer != nil\n",
 			},
 			workload: "starts", fault: "the lease ends in every stage of a start",
-			show: byCluster(nodes, "TestFenceAtEveryStageLeavesNothingBehind"),
+			show: byCluster(nodes, "TestFenceAtEveryStageLeavesNothingBehind", "expected [2]int{0, 0}"),
 		},
 		{
 			mutant: mutant{
@@ -342,7 +344,7 @@ func nodeBugs() []seededBug {
 				new:  "if near >= 0 && near < len(list) && list[near].pair == p {",
 			},
 			workload: "starts", fault: "a sink hangs while it closes",
-			show: byCluster(nodes, "TestHazard_NoStartWhileAnOlderCloserOfTheRangeHangs"),
+			show: byCluster(nodes, "TestHazard_NoStartWhileAnOlderCloserOfTheRangeHangs", "expected []fsm.ReportKind"),
 		},
 		{
 			mutant: mutant{
@@ -352,7 +354,7 @@ func nodeBugs() []seededBug {
 				new:  "if left < 0 {\n\t\treturn n.await(fmt",
 			},
 			workload: "a graceful shutdown", fault: "a sink hangs",
-			show: byCluster(nodes, "TestNoGoodbyeWhileASinkHangs"),
+			show: byCluster(nodes, "TestNoGoodbyeWhileASinkHangs", "Should be empty"),
 		},
 	}
 }
@@ -442,7 +444,8 @@ func processBugs() []seededBug {
 				new:  "emit(&v.history, yield) &&",
 			},
 			workload: "admissions", fault: "servers are killed and start from snapshots",
-			show: byRun("replay --short", runnerCheck, "state hashes match", "acknowledged verdicts are durable"),
+			// A snapshot carries the hash of the state, so the restarted server rejects it and exits.
+			show: byRun("replay --short", "exited unexpectedly"),
 		},
 	}
 }
