@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/testing/process"
 	"github.com/weir-project/weir/raftnode"
 )
 
@@ -98,7 +99,7 @@ func TestAFollowerCatchesUpOverASlowLink(t *testing.T) {
 
 	cfg, speed := tr.configs[behind], *linkMbit*1e6/8
 	advertised := cfg.RaftBind
-	cfg.RaftBind = freePorts(t, 1)[0]
+	cfg.RaftBind = process.FreeAddresses(t, 1)[0]
 	slowLink(t, advertised, cfg.RaftBind, speed)
 	began, needed := time.Now(), time.Duration(*behindMB)*1e6*time.Second/time.Duration(speed)
 	tr.servers[behind] = run(t, cfg)

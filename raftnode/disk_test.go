@@ -20,6 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/testing/process"
 	"github.com/weir-project/weir/raftnode"
 )
 
@@ -44,18 +45,6 @@ func (s *server) stop(t *testing.T) error {
 	}
 }
 
-func freePorts(t *testing.T, n int) []string {
-	t.Helper()
-	var ports []string
-	for range n {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		require.NoError(t, err)
-		defer func() { require.NoError(t, l.Close()) }()
-		ports = append(ports, l.Addr().String())
-	}
-	return ports
-}
-
 func run(t *testing.T, cfg raftnode.Config) *server {
 	t.Helper()
 	node, err := raftnode.Open(cfg)
@@ -72,7 +61,7 @@ func run(t *testing.T, cfg raftnode.Config) *server {
 
 func single(t *testing.T) raftnode.Config {
 	t.Helper()
-	cfg := diskConfig(filepath.Join(t.TempDir(), "s1"), "s1", map[fsm.ServerID]string{"s1": freePorts(t, 1)[0]})
+	cfg := diskConfig(filepath.Join(t.TempDir(), "s1"), "s1", map[fsm.ServerID]string{"s1": process.FreeAddresses(t, 1)[0]})
 	cfg.Timing.Multiplier = 1
 	return cfg
 }
@@ -217,7 +206,7 @@ func TestBadInput_data_directory_in_use(t *testing.T) {
 	s := run(t, cfg)
 	eventually(t, func() bool { return begun(s.node) })
 	other := cfg
-	other.RaftBind = freePorts(t, 1)[0]
+	other.RaftBind = process.FreeAddresses(t, 1)[0]
 	other.Peers = []raftnode.Peer{{ID: "s1", RaftAddress: other.RaftBind}}
 	_, err := raftnode.Open(other)
 	require.ErrorContains(t, err, cfg.DataDir)
@@ -398,7 +387,7 @@ func newTrio(t *testing.T, configure func(*raftnode.Config)) *trio {
 	t.Helper()
 	dir := t.TempDir()
 	addresses := map[fsm.ServerID]string{}
-	for i, port := range freePorts(t, 3) {
+	for i, port := range process.FreeAddresses(t, 3) {
 		addresses[fsm.ServerID(fmt.Sprintf("s%d", i+1))] = port
 	}
 	tr := &trio{configs: map[fsm.ServerID]raftnode.Config{}, servers: map[fsm.ServerID]*server{}}

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/testing/process"
 	"github.com/weir-project/weir/raftnode"
 )
 
@@ -97,7 +98,7 @@ func slowProxy(t *testing.T, listen, to string, delay time.Duration) {
 func TestFounding_an_emptied_majority_exits_although_the_survivor_answers_slowly(t *testing.T) {
 	tr, _ := stoppedTrio(t)
 	cfg := tr.configs["s3"]
-	cfg.RaftAdvertise, cfg.RaftBind = cfg.RaftBind, freePorts(t, 1)[0]
+	cfg.RaftAdvertise, cfg.RaftBind = cfg.RaftBind, process.FreeAddresses(t, 1)[0]
 	slowProxy(t, cfg.RaftAdvertise, cfg.RaftBind, 600*time.Millisecond)
 	survivor := run(t, cfg)
 	var emptied []*server
@@ -134,7 +135,7 @@ func TestFounding_a_survivor_that_returns_late_is_named_and_keeps_running(t *tes
 }
 
 func TestFounding_a_server_that_was_missing_at_the_first_start_is_accepted(t *testing.T) {
-	ports := freePorts(t, 3)
+	ports := process.FreeAddresses(t, 3)
 	addresses := map[fsm.ServerID]string{"s1": ports[0], "s2": ports[1], "s3": ports[2]}
 	tr := &trio{servers: map[fsm.ServerID]*server{}}
 	for _, id := range []fsm.ServerID{"s2", "s1", "s3"} {

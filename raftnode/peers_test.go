@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/testing/process"
 	"github.com/weir-project/weir/raftnode"
 )
 
@@ -25,7 +26,7 @@ func TestPeers_restart_with_a_changed_list_works_and_warns(t *testing.T) {
 	tr := newTrio(t, func(c *raftnode.Config) { c.Timing.Multiplier = 1 })
 	tr.leader(t)
 	tr.settle(t)
-	ports := freePorts(t, 3)
+	ports := process.FreeAddresses(t, 3)
 	moved := func(raftnode.Config) map[fsm.ServerID]string {
 		return map[fsm.ServerID]string{"s1": ports[0], "s2": ports[1], "s3": ports[2]}
 	}

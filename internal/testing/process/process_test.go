@@ -57,3 +57,8 @@ func TestFreeAddressesAreNotReused(t *testing.T) {
 	slices.Sort(all)
 	require.Len(t, slices.Compact(all), 6)
 }
+
+// Another process starts its search elsewhere, and may arrive at a port on which this test's server does not listen yet.
+func TestAFreeAddressIsReservedBeforeAServerListensOnIt(t *testing.T) {
+	require.False(t, reserve(t, FreeAddresses(t, 1)[0]))
+}

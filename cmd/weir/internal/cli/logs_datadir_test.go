@@ -4,7 +4,6 @@ package cli
 
 import (
 	"context"
-	"net"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	testprocess "github.com/weir-project/weir/internal/testing/process"
 	"github.com/weir-project/weir/raftnode"
 )
 
@@ -21,10 +21,7 @@ import (
 // index.
 func stoppedServer(t *testing.T) (dir string, index uint64) {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	address := l.Addr().String()
-	require.NoError(t, l.Close())
+	address := testprocess.FreeAddresses(t, 1)[0]
 	dir = filepath.Join(t.TempDir(), "s1")
 	node, err := raftnode.Open(raftnode.Config{
 		ID: "s1", DataDir: dir, RaftBind: address, GRPCAddress: "127.0.0.1:9", Clock: clock.System(), Timers: clock.SystemTimers{},

@@ -22,6 +22,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/fsm/logcodec"
 	"github.com/weir-project/weir/internal/plane"
+	"github.com/weir-project/weir/internal/testing/process"
 	"github.com/weir-project/weir/raftnode"
 )
 
@@ -45,18 +46,8 @@ func (m *member) stop() {
 	<-m.done
 }
 
-var fleetHosts atomic.Uint32
-
-// peer gives each server a loopback address of its own, so that parallel tests cannot take each other's ports.
 func (f *fleet) peer(id string) Peer {
-	var addresses [2]string
-	host := net.IPv4(127, 14, 0, byte(1+fleetHosts.Add(1)%250)).String()
-	for i := range addresses {
-		l, err := net.Listen("tcp", host+":0")
-		require.NoError(f, err)
-		defer func() { require.NoError(f, l.Close()) }()
-		addresses[i] = l.Addr().String()
-	}
+	addresses := process.FreeAddresses(f, 2)
 	return Peer{ID: id, RaftAddress: addresses[0], GRPCAddress: addresses[1]}
 }
 

@@ -12,10 +12,8 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"runtime"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -23,27 +21,13 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/internal/testing/process"
 )
-
-// issuedAddresses is needed because the kernel can offer a port again until a server binds it.
-var issuedAddresses sync.Map
 
 // freeAddress returns an unused loopback address.
 func freeAddress(t *testing.T) string {
 	t.Helper()
-	// Until a server binds the port, the kernel can offer it to another process too. On Linux, each process therefore uses a
-	// loopback address of its own. Other systems have only one.
-	host := "127.0.0.1"
-	if pid := os.Getpid(); runtime.GOOS == "linux" {
-		host = fmt.Sprintf("127.%d.%d.%d", 64+pid>>16, pid>>8&255, pid&255)
-	}
-	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", host+":0")
-	require.NoError(t, err)
-	require.NoError(t, l.Close())
-	if _, issued := issuedAddresses.LoadOrStore(l.Addr().String(), true); issued {
-		return freeAddress(t)
-	}
-	return l.Addr().String()
+	return process.FreeAddresses(t, 1)[0]
 }
 
 // patience bounds every wait of the tests that run in real time.
