@@ -14,13 +14,7 @@ import (
 
 func TestRecopyCopiesANewTableButNotADroppedOne(t *testing.T) {
 	t.Parallel()
-	server, err := database.Start(t.Context(), database.Logical)
-	if err != nil {
-		database.SkipOrFail(t, err)
-	}
-	t.Cleanup(func() { require.NoError(t, server.Stop()) })
-	source, err := server.Create(t.Context(), "app")
-	require.NoError(t, err)
+	source := database.New(t, database.Logical)
 	db, err := source.Open()
 	require.NoError(t, err)
 	defer func() { require.NoError(t, db.Close()) }()
