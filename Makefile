@@ -97,7 +97,7 @@ clean: ## remove build and test output
 ##@ CI and the nightly run
 
 .PHONY: ci
-ci: ## run the steps of CI in turn: lint, compatibility, test, mutants, test-full, jepsen and upgrade (as root)
+ci: ## run the steps of CI: test, test-full, jepsen, upgrade, lint, compatibility and mutants (as root)
 	.ci/steps $(ONLY)
 
 .PHONY: compatibility
