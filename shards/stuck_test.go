@@ -64,35 +64,6 @@ func TestHandlerThatMissesItsDeadlineIsReportedAndRestarted(t *testing.T) {
 	})
 }
 
-// Each attempt outlasts healthy_ms, and the worker has never seen any progress, so only the leader can tell.
-func TestAShardWhoseAttemptsAllTimeOutIsNotOKUntilItMakesProgress(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *shardstest.Cluster) {
-		repaired := make(chan struct{})
-		c.Start(shards.Config{Group: "g", Count: 1, Lease: 10 * time.Second}, func(ctx context.Context, s *shards.Shard) error {
-			select {
-			case <-repaired:
-				return every((*shards.Shard).Progress)(ctx, s)
-			case <-ctx.Done():
-			case <-time.After(62 * time.Second):
-			}
-			return errors.New("the query timed out")
-		})
-		healthAfter := func(d time.Duration) string {
-			time.Sleep(d)
-			g, err := c.Client().Group(t.Context(), "g", nil)
-			require.NoError(t, err)
-			return g.GetHealth()
-		}
-		require.Equal(t, "ok", healthAfter(120*time.Second), "one error is no concern")
-		for range 8 {
-			require.Equal(t, "degraded", healthAfter(10*time.Second))
-		}
-		require.Contains(t, status(t, c, "0").GetDetail(), "timed out")
-		close(repaired)
-		require.Equal(t, "ok", healthAfter(3*time.Second))
-	})
-}
-
 func TestProcessHandsOverAllOtherShardsBeforeItExits(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *shardstest.Cluster) {
 		var r recorder

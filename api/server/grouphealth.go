@@ -58,7 +58,10 @@ func (s *Server) renderGroup(view *fsm.View, group fsm.Changefeed) *weirv1.Group
 	if h.State == grouphealth.OK && !s.host.Leadership().Leading {
 		out.Health = string(grouphealth.Unknown)
 	}
-	out.Concerns = s.groupConcerns(view, group, &h)
+	out.Concerns, out.WatchedBy, out.Unwatched = s.groupConcerns(view, group, &h), h.WatchedBy, h.Unwatched
+	if h.Lag != nil {
+		out.Lag = &weirv1.GroupLag{LagMs: h.Lag.LagMS, Shard: h.Lag.Shard, LimitMs: h.Lag.LimitMS}
+	}
 	return out
 }
 

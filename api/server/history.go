@@ -107,6 +107,9 @@ func (h historySource) Samples(ctx context.Context, view *fsm.View) (samples []h
 		sample.Set(history.Shards, float64(counts.GetShards()))
 		sample.Set(history.RunningShards, float64(counts.GetRunning()))
 		sample.Set(history.Workers, float64(counts.GetWorkers()))
+		if lag := counts.GetLag(); lag != nil {
+			sample.Set(history.LagSeconds, float64(lag.GetLagMs())/1000)
+		}
 		if source, ok := h.server.config.Soft.(groupRateSource); ok {
 			if rate, measured := source.GroupRate(view, group.ID); measured {
 				sample.Set(history.RowsPerSecond, float64(rate))

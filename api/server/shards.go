@@ -105,6 +105,9 @@ func (s *Server) addProgress(shard *weirv1.Shard, d fsm.Dispatcher) {
 		return
 	}
 	shard.Load = p.Rows
+	if p.HasShardLag {
+		shard.LagMs = new(p.ShardLagMS)
+	}
 	if shard.GetReason() == "" {
 		render.SetProblem(shard, p.StallReason, p.StallDetail)
 	}

@@ -377,7 +377,9 @@ type Progress struct {
 	// Optional. The parts of stall_detail.
 	Stall *ErrorParts `protobuf:"bytes,18,opt,name=stall,proto3" json:"stall,omitempty"`
 	// The cursors that a shard has opened and that its Work.cursors lacks, in the same form. They are recorded from feature level 7 on.
-	Cursors       string `protobuf:"bytes,19,opt,name=cursors,proto3" json:"cursors,omitempty"`
+	Cursors string `protobuf:"bytes,19,opt,name=cursors,proto3" json:"cursors,omitempty"`
+	// How long a shard's work has waited, as its application has last measured. It is apart from lag_ms, which also steers the scheduler.
+	ShardLagMs    *uint64 `protobuf:"varint,20,opt,name=shard_lag_ms,json=shardLagMs,proto3,oneof" json:"shard_lag_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -543,6 +545,13 @@ func (x *Progress) GetCursors() string {
 		return x.Cursors
 	}
 	return ""
+}
+
+func (x *Progress) GetShardLagMs() uint64 {
+	if x != nil && x.ShardLagMs != nil {
+		return *x.ShardLagMs
+	}
+	return 0
 }
 
 // PlacementRecord is an ended placement in a dispatcher's ownership history.
@@ -1150,7 +1159,7 @@ const file_weir_v1_dispatchers_proto_rawDesc = "" +
 	"\roperator_text\x18\x18 \x01(\tR\foperatorText\x12\x1f\n" +
 	"\vpinned_node\x18\x19 \x01(\tR\n" +
 	"pinnedNode\x12\x14\n" +
-	"\x05shard\x18\x1a \x01(\bR\x05shard\"\xe3\x04\n" +
+	"\x05shard\x18\x1a \x01(\bR\x05shard\"\x9b\x05\n" +
 	"\bProgress\x12\x1e\n" +
 	"\n" +
 	"dispatcher\x18\x01 \x01(\x04R\n" +
@@ -1178,7 +1187,10 @@ const file_weir_v1_dispatchers_proto_rawDesc = "" +
 	"skipDetail\x12-\n" +
 	"\x13stale_since_unix_ms\x18\x11 \x01(\x03R\x10staleSinceUnixMs\x12)\n" +
 	"\x05stall\x18\x12 \x01(\v2\x13.weir.v1.ErrorPartsR\x05stall\x12\x18\n" +
-	"\acursors\x18\x13 \x01(\tR\acursors\"\xb4\x03\n" +
+	"\acursors\x18\x13 \x01(\tR\acursors\x12%\n" +
+	"\fshard_lag_ms\x18\x14 \x01(\x04H\x00R\n" +
+	"shardLagMs\x88\x01\x01B\x0f\n" +
+	"\r_shard_lag_ms\"\xb4\x03\n" +
 	"\x0fPlacementRecord\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x12\n" +
@@ -1316,6 +1328,7 @@ func file_weir_v1_dispatchers_proto_init() {
 		return
 	}
 	file_weir_v1_common_proto_init()
+	file_weir_v1_dispatchers_proto_msgTypes[1].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -111,7 +111,14 @@ type Group struct {
 	// Not set while it is off.
 	AutoResize *AutoResize `protobuf:"bytes,16,opt,name=auto_resize,json=autoResize,proto3" json:"auto_resize,omitempty"`
 	// RemoveGroup is rejected with GROUP_PROTECTED.
-	Protected     bool `protobuf:"varint,17,opt,name=protected,proto3" json:"protected,omitempty"`
+	Protected bool `protobuf:"varint,17,opt,name=protected,proto3" json:"protected,omitempty"`
+	// Not set unless the leader knows the lag of a shard. Not set in watches.
+	Lag *GroupLag `protobuf:"bytes,18,opt,name=lag,proto3" json:"lag,omitempty"`
+	// What watches all of the group's shards, and so what its health rests on: "lease", and any of "transactions", "requests",
+	// "progress_deadline" and "lag". Only the leader knows it. Not set in watches.
+	WatchedBy []string `protobuf:"bytes,19,rep,name=watched_by,json=watchedBy,proto3" json:"watched_by,omitempty"`
+	// A sentence for people if nothing would notice a handler that does no work. That is no concern. Not set in watches.
+	Unwatched     string `protobuf:"bytes,20,opt,name=unwatched,proto3" json:"unwatched,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -265,6 +272,89 @@ func (x *Group) GetProtected() bool {
 	return false
 }
 
+func (x *Group) GetLag() *GroupLag {
+	if x != nil {
+		return x.Lag
+	}
+	return nil
+}
+
+func (x *Group) GetWatchedBy() []string {
+	if x != nil {
+		return x.WatchedBy
+	}
+	return nil
+}
+
+func (x *Group) GetUnwatched() string {
+	if x != nil {
+		return x.Unwatched
+	}
+	return ""
+}
+
+// GroupLag is the highest lag that a group's workers report.
+type GroupLag struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	LagMs uint64                 `protobuf:"varint,1,opt,name=lag_ms,json=lagMs,proto3" json:"lag_ms,omitempty"`
+	Shard string                 `protobuf:"bytes,2,opt,name=shard,proto3" json:"shard,omitempty"`
+	// The limit that the shard's worker has set.
+	LimitMs       uint64 `protobuf:"varint,3,opt,name=limit_ms,json=limitMs,proto3" json:"limit_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GroupLag) Reset() {
+	*x = GroupLag{}
+	mi := &file_weir_v1_groups_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GroupLag) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GroupLag) ProtoMessage() {}
+
+func (x *GroupLag) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_groups_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GroupLag.ProtoReflect.Descriptor instead.
+func (*GroupLag) Descriptor() ([]byte, []int) {
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *GroupLag) GetLagMs() uint64 {
+	if x != nil {
+		return x.LagMs
+	}
+	return 0
+}
+
+func (x *GroupLag) GetShard() string {
+	if x != nil {
+		return x.Shard
+	}
+	return ""
+}
+
+func (x *GroupLag) GetLimitMs() uint64 {
+	if x != nil {
+		return x.LimitMs
+	}
+	return 0
+}
+
 // AutoResize lets the scheduler split and merge shards by their load per second, averaged over the policy's load window.
 type AutoResize struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -281,7 +371,7 @@ type AutoResize struct {
 
 func (x *AutoResize) Reset() {
 	*x = AutoResize{}
-	mi := &file_weir_v1_groups_proto_msgTypes[1]
+	mi := &file_weir_v1_groups_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -293,7 +383,7 @@ func (x *AutoResize) String() string {
 func (*AutoResize) ProtoMessage() {}
 
 func (x *AutoResize) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[1]
+	mi := &file_weir_v1_groups_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -306,7 +396,7 @@ func (x *AutoResize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AutoResize.ProtoReflect.Descriptor instead.
 func (*AutoResize) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{1}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *AutoResize) GetMinCount() uint32 {
@@ -361,7 +451,7 @@ type Owner struct {
 
 func (x *Owner) Reset() {
 	*x = Owner{}
-	mi := &file_weir_v1_groups_proto_msgTypes[2]
+	mi := &file_weir_v1_groups_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -373,7 +463,7 @@ func (x *Owner) String() string {
 func (*Owner) ProtoMessage() {}
 
 func (x *Owner) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[2]
+	mi := &file_weir_v1_groups_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -386,7 +476,7 @@ func (x *Owner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Owner.ProtoReflect.Descriptor instead.
 func (*Owner) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{2}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Owner) GetShard() string {
@@ -460,7 +550,7 @@ type Vacancy struct {
 
 func (x *Vacancy) Reset() {
 	*x = Vacancy{}
-	mi := &file_weir_v1_groups_proto_msgTypes[3]
+	mi := &file_weir_v1_groups_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -472,7 +562,7 @@ func (x *Vacancy) String() string {
 func (*Vacancy) ProtoMessage() {}
 
 func (x *Vacancy) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[3]
+	mi := &file_weir_v1_groups_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -485,7 +575,7 @@ func (x *Vacancy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Vacancy.ProtoReflect.Descriptor instead.
 func (*Vacancy) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{3}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Vacancy) GetReason() string {
@@ -540,16 +630,18 @@ type Shard struct {
 	// The only worker on which it may run; empty unless it is pinned.
 	PinnedNode string `protobuf:"bytes,16,opt,name=pinned_node,json=pinnedNode,proto3" json:"pinned_node,omitempty"`
 	// As in Owner and Work.
-	Count         uint32 `protobuf:"varint,17,opt,name=count,proto3" json:"count,omitempty"`
-	Predecessors  string `protobuf:"bytes,18,opt,name=predecessors,proto3" json:"predecessors,omitempty"`
-	Cursors       string `protobuf:"bytes,19,opt,name=cursors,proto3" json:"cursors,omitempty"`
+	Count        uint32 `protobuf:"varint,17,opt,name=count,proto3" json:"count,omitempty"`
+	Predecessors string `protobuf:"bytes,18,opt,name=predecessors,proto3" json:"predecessors,omitempty"`
+	Cursors      string `protobuf:"bytes,19,opt,name=cursors,proto3" json:"cursors,omitempty"`
+	// How long the shard's work has waited, if its worker reports that. Only the leader knows it.
+	LagMs         *uint64 `protobuf:"varint,20,opt,name=lag_ms,json=lagMs,proto3,oneof" json:"lag_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Shard) Reset() {
 	*x = Shard{}
-	mi := &file_weir_v1_groups_proto_msgTypes[4]
+	mi := &file_weir_v1_groups_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -561,7 +653,7 @@ func (x *Shard) String() string {
 func (*Shard) ProtoMessage() {}
 
 func (x *Shard) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[4]
+	mi := &file_weir_v1_groups_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -574,7 +666,7 @@ func (x *Shard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shard.ProtoReflect.Descriptor instead.
 func (*Shard) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{4}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Shard) GetName() string {
@@ -710,6 +802,13 @@ func (x *Shard) GetCursors() string {
 	return ""
 }
 
+func (x *Shard) GetLagMs() uint64 {
+	if x != nil && x.LagMs != nil {
+		return *x.LagMs
+	}
+	return 0
+}
+
 // CreateGroupRequest describes a new group.
 type CreateGroupRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -731,7 +830,7 @@ type CreateGroupRequest struct {
 
 func (x *CreateGroupRequest) Reset() {
 	*x = CreateGroupRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[5]
+	mi := &file_weir_v1_groups_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -743,7 +842,7 @@ func (x *CreateGroupRequest) String() string {
 func (*CreateGroupRequest) ProtoMessage() {}
 
 func (x *CreateGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[5]
+	mi := &file_weir_v1_groups_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -756,7 +855,7 @@ func (x *CreateGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateGroupRequest.ProtoReflect.Descriptor instead.
 func (*CreateGroupRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{5}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *CreateGroupRequest) GetHeader() *RequestHeader {
@@ -819,7 +918,7 @@ type CreateGroupResponse struct {
 
 func (x *CreateGroupResponse) Reset() {
 	*x = CreateGroupResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[6]
+	mi := &file_weir_v1_groups_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -831,7 +930,7 @@ func (x *CreateGroupResponse) String() string {
 func (*CreateGroupResponse) ProtoMessage() {}
 
 func (x *CreateGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[6]
+	mi := &file_weir_v1_groups_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -844,7 +943,7 @@ func (x *CreateGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateGroupResponse.ProtoReflect.Descriptor instead.
 func (*CreateGroupResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{6}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *CreateGroupResponse) GetHeader() *ResponseHeader {
@@ -874,7 +973,7 @@ type GetGroupRequest struct {
 
 func (x *GetGroupRequest) Reset() {
 	*x = GetGroupRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[7]
+	mi := &file_weir_v1_groups_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -886,7 +985,7 @@ func (x *GetGroupRequest) String() string {
 func (*GetGroupRequest) ProtoMessage() {}
 
 func (x *GetGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[7]
+	mi := &file_weir_v1_groups_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -899,7 +998,7 @@ func (x *GetGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGroupRequest.ProtoReflect.Descriptor instead.
 func (*GetGroupRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{7}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *GetGroupRequest) GetRead() *ReadOptions {
@@ -934,7 +1033,7 @@ type GetGroupResponse struct {
 
 func (x *GetGroupResponse) Reset() {
 	*x = GetGroupResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[8]
+	mi := &file_weir_v1_groups_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -946,7 +1045,7 @@ func (x *GetGroupResponse) String() string {
 func (*GetGroupResponse) ProtoMessage() {}
 
 func (x *GetGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[8]
+	mi := &file_weir_v1_groups_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -959,7 +1058,7 @@ func (x *GetGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGroupResponse.ProtoReflect.Descriptor instead.
 func (*GetGroupResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{8}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *GetGroupResponse) GetHeader() *ResponseHeader {
@@ -990,7 +1089,7 @@ type ListGroupsRequest struct {
 
 func (x *ListGroupsRequest) Reset() {
 	*x = ListGroupsRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[9]
+	mi := &file_weir_v1_groups_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1002,7 +1101,7 @@ func (x *ListGroupsRequest) String() string {
 func (*ListGroupsRequest) ProtoMessage() {}
 
 func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[9]
+	mi := &file_weir_v1_groups_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1015,7 +1114,7 @@ func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsRequest.ProtoReflect.Descriptor instead.
 func (*ListGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{9}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ListGroupsRequest) GetRead() *ReadOptions {
@@ -1052,7 +1151,7 @@ type ListGroupsResponse struct {
 
 func (x *ListGroupsResponse) Reset() {
 	*x = ListGroupsResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[10]
+	mi := &file_weir_v1_groups_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1064,7 +1163,7 @@ func (x *ListGroupsResponse) String() string {
 func (*ListGroupsResponse) ProtoMessage() {}
 
 func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[10]
+	mi := &file_weir_v1_groups_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1077,7 +1176,7 @@ func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsResponse.ProtoReflect.Descriptor instead.
 func (*ListGroupsResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{10}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ListGroupsResponse) GetHeader() *ResponseHeader {
@@ -1121,7 +1220,7 @@ type UpdateGroupRequest struct {
 
 func (x *UpdateGroupRequest) Reset() {
 	*x = UpdateGroupRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[11]
+	mi := &file_weir_v1_groups_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1133,7 +1232,7 @@ func (x *UpdateGroupRequest) String() string {
 func (*UpdateGroupRequest) ProtoMessage() {}
 
 func (x *UpdateGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[11]
+	mi := &file_weir_v1_groups_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1146,7 +1245,7 @@ func (x *UpdateGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateGroupRequest.ProtoReflect.Descriptor instead.
 func (*UpdateGroupRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{11}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *UpdateGroupRequest) GetHeader() *RequestHeader {
@@ -1201,7 +1300,7 @@ type UpdateGroupResponse struct {
 
 func (x *UpdateGroupResponse) Reset() {
 	*x = UpdateGroupResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[12]
+	mi := &file_weir_v1_groups_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1213,7 +1312,7 @@ func (x *UpdateGroupResponse) String() string {
 func (*UpdateGroupResponse) ProtoMessage() {}
 
 func (x *UpdateGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[12]
+	mi := &file_weir_v1_groups_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1226,7 +1325,7 @@ func (x *UpdateGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateGroupResponse.ProtoReflect.Descriptor instead.
 func (*UpdateGroupResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{12}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *UpdateGroupResponse) GetHeader() *ResponseHeader {
@@ -1251,7 +1350,7 @@ type ChangeShardsRequest struct {
 
 func (x *ChangeShardsRequest) Reset() {
 	*x = ChangeShardsRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[13]
+	mi := &file_weir_v1_groups_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1263,7 +1362,7 @@ func (x *ChangeShardsRequest) String() string {
 func (*ChangeShardsRequest) ProtoMessage() {}
 
 func (x *ChangeShardsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[13]
+	mi := &file_weir_v1_groups_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1276,7 +1375,7 @@ func (x *ChangeShardsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeShardsRequest.ProtoReflect.Descriptor instead.
 func (*ChangeShardsRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{13}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ChangeShardsRequest) GetHeader() *RequestHeader {
@@ -1319,7 +1418,7 @@ type ChangeShardsResponse struct {
 
 func (x *ChangeShardsResponse) Reset() {
 	*x = ChangeShardsResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[14]
+	mi := &file_weir_v1_groups_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1331,7 +1430,7 @@ func (x *ChangeShardsResponse) String() string {
 func (*ChangeShardsResponse) ProtoMessage() {}
 
 func (x *ChangeShardsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[14]
+	mi := &file_weir_v1_groups_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1344,7 +1443,7 @@ func (x *ChangeShardsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeShardsResponse.ProtoReflect.Descriptor instead.
 func (*ChangeShardsResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{14}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ChangeShardsResponse) GetHeader() *ResponseHeader {
@@ -1376,7 +1475,7 @@ type ResizeGroupRequest struct {
 
 func (x *ResizeGroupRequest) Reset() {
 	*x = ResizeGroupRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[15]
+	mi := &file_weir_v1_groups_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1388,7 +1487,7 @@ func (x *ResizeGroupRequest) String() string {
 func (*ResizeGroupRequest) ProtoMessage() {}
 
 func (x *ResizeGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[15]
+	mi := &file_weir_v1_groups_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1401,7 +1500,7 @@ func (x *ResizeGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeGroupRequest.ProtoReflect.Descriptor instead.
 func (*ResizeGroupRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{15}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ResizeGroupRequest) GetHeader() *RequestHeader {
@@ -1442,7 +1541,7 @@ type ResizeGroupResponse struct {
 
 func (x *ResizeGroupResponse) Reset() {
 	*x = ResizeGroupResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[16]
+	mi := &file_weir_v1_groups_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1454,7 +1553,7 @@ func (x *ResizeGroupResponse) String() string {
 func (*ResizeGroupResponse) ProtoMessage() {}
 
 func (x *ResizeGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[16]
+	mi := &file_weir_v1_groups_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1467,7 +1566,7 @@ func (x *ResizeGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeGroupResponse.ProtoReflect.Descriptor instead.
 func (*ResizeGroupResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{16}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ResizeGroupResponse) GetHeader() *ResponseHeader {
@@ -1490,7 +1589,7 @@ type ReshardRequest struct {
 
 func (x *ReshardRequest) Reset() {
 	*x = ReshardRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[17]
+	mi := &file_weir_v1_groups_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1502,7 +1601,7 @@ func (x *ReshardRequest) String() string {
 func (*ReshardRequest) ProtoMessage() {}
 
 func (x *ReshardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[17]
+	mi := &file_weir_v1_groups_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1515,7 +1614,7 @@ func (x *ReshardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReshardRequest.ProtoReflect.Descriptor instead.
 func (*ReshardRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{17}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ReshardRequest) GetHeader() *RequestHeader {
@@ -1550,7 +1649,7 @@ type ReshardResponse struct {
 
 func (x *ReshardResponse) Reset() {
 	*x = ReshardResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[18]
+	mi := &file_weir_v1_groups_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1562,7 +1661,7 @@ func (x *ReshardResponse) String() string {
 func (*ReshardResponse) ProtoMessage() {}
 
 func (x *ReshardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[18]
+	mi := &file_weir_v1_groups_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1575,7 +1674,7 @@ func (x *ReshardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReshardResponse.ProtoReflect.Descriptor instead.
 func (*ReshardResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{18}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ReshardResponse) GetHeader() *ResponseHeader {
@@ -1603,7 +1702,7 @@ type PauseGroupRequest struct {
 
 func (x *PauseGroupRequest) Reset() {
 	*x = PauseGroupRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[19]
+	mi := &file_weir_v1_groups_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1615,7 +1714,7 @@ func (x *PauseGroupRequest) String() string {
 func (*PauseGroupRequest) ProtoMessage() {}
 
 func (x *PauseGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[19]
+	mi := &file_weir_v1_groups_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1628,7 +1727,7 @@ func (x *PauseGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseGroupRequest.ProtoReflect.Descriptor instead.
 func (*PauseGroupRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{19}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PauseGroupRequest) GetHeader() *RequestHeader {
@@ -1655,7 +1754,7 @@ type PauseGroupResponse struct {
 
 func (x *PauseGroupResponse) Reset() {
 	*x = PauseGroupResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[20]
+	mi := &file_weir_v1_groups_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1667,7 +1766,7 @@ func (x *PauseGroupResponse) String() string {
 func (*PauseGroupResponse) ProtoMessage() {}
 
 func (x *PauseGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[20]
+	mi := &file_weir_v1_groups_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1680,7 +1779,7 @@ func (x *PauseGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseGroupResponse.ProtoReflect.Descriptor instead.
 func (*PauseGroupResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{20}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PauseGroupResponse) GetHeader() *ResponseHeader {
@@ -1704,7 +1803,7 @@ type ResumeGroupRequest struct {
 
 func (x *ResumeGroupRequest) Reset() {
 	*x = ResumeGroupRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[21]
+	mi := &file_weir_v1_groups_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1716,7 +1815,7 @@ func (x *ResumeGroupRequest) String() string {
 func (*ResumeGroupRequest) ProtoMessage() {}
 
 func (x *ResumeGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[21]
+	mi := &file_weir_v1_groups_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1729,7 +1828,7 @@ func (x *ResumeGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeGroupRequest.ProtoReflect.Descriptor instead.
 func (*ResumeGroupRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{21}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ResumeGroupRequest) GetHeader() *RequestHeader {
@@ -1765,7 +1864,7 @@ type ResumeGroupResponse struct {
 
 func (x *ResumeGroupResponse) Reset() {
 	*x = ResumeGroupResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[22]
+	mi := &file_weir_v1_groups_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1777,7 +1876,7 @@ func (x *ResumeGroupResponse) String() string {
 func (*ResumeGroupResponse) ProtoMessage() {}
 
 func (x *ResumeGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[22]
+	mi := &file_weir_v1_groups_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1790,7 +1889,7 @@ func (x *ResumeGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeGroupResponse.ProtoReflect.Descriptor instead.
 func (*ResumeGroupResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{22}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ResumeGroupResponse) GetHeader() *ResponseHeader {
@@ -1818,7 +1917,7 @@ type RemoveGroupRequest struct {
 
 func (x *RemoveGroupRequest) Reset() {
 	*x = RemoveGroupRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[23]
+	mi := &file_weir_v1_groups_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1830,7 +1929,7 @@ func (x *RemoveGroupRequest) String() string {
 func (*RemoveGroupRequest) ProtoMessage() {}
 
 func (x *RemoveGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[23]
+	mi := &file_weir_v1_groups_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1843,7 +1942,7 @@ func (x *RemoveGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveGroupRequest.ProtoReflect.Descriptor instead.
 func (*RemoveGroupRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{23}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RemoveGroupRequest) GetHeader() *RequestHeader {
@@ -1870,7 +1969,7 @@ type RemoveGroupResponse struct {
 
 func (x *RemoveGroupResponse) Reset() {
 	*x = RemoveGroupResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[24]
+	mi := &file_weir_v1_groups_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1882,7 +1981,7 @@ func (x *RemoveGroupResponse) String() string {
 func (*RemoveGroupResponse) ProtoMessage() {}
 
 func (x *RemoveGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[24]
+	mi := &file_weir_v1_groups_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1895,7 +1994,7 @@ func (x *RemoveGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveGroupResponse.ProtoReflect.Descriptor instead.
 func (*RemoveGroupResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{24}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RemoveGroupResponse) GetHeader() *ResponseHeader {
@@ -1924,7 +2023,7 @@ type ListShardsRequest struct {
 
 func (x *ListShardsRequest) Reset() {
 	*x = ListShardsRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[25]
+	mi := &file_weir_v1_groups_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1936,7 +2035,7 @@ func (x *ListShardsRequest) String() string {
 func (*ListShardsRequest) ProtoMessage() {}
 
 func (x *ListShardsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[25]
+	mi := &file_weir_v1_groups_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1949,7 +2048,7 @@ func (x *ListShardsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListShardsRequest.ProtoReflect.Descriptor instead.
 func (*ListShardsRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{25}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ListShardsRequest) GetRead() *ReadOptions {
@@ -2007,7 +2106,7 @@ type ListShardsResponse struct {
 
 func (x *ListShardsResponse) Reset() {
 	*x = ListShardsResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[26]
+	mi := &file_weir_v1_groups_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2019,7 +2118,7 @@ func (x *ListShardsResponse) String() string {
 func (*ListShardsResponse) ProtoMessage() {}
 
 func (x *ListShardsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[26]
+	mi := &file_weir_v1_groups_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2032,7 +2131,7 @@ func (x *ListShardsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListShardsResponse.ProtoReflect.Descriptor instead.
 func (*ListShardsResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{26}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ListShardsResponse) GetHeader() *ResponseHeader {
@@ -2072,7 +2171,7 @@ type GetOwnerRequest struct {
 
 func (x *GetOwnerRequest) Reset() {
 	*x = GetOwnerRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[27]
+	mi := &file_weir_v1_groups_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2084,7 +2183,7 @@ func (x *GetOwnerRequest) String() string {
 func (*GetOwnerRequest) ProtoMessage() {}
 
 func (x *GetOwnerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[27]
+	mi := &file_weir_v1_groups_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2097,7 +2196,7 @@ func (x *GetOwnerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOwnerRequest.ProtoReflect.Descriptor instead.
 func (*GetOwnerRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{27}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GetOwnerRequest) GetRead() *ReadOptions {
@@ -2169,7 +2268,7 @@ type GetOwnerResponse struct {
 
 func (x *GetOwnerResponse) Reset() {
 	*x = GetOwnerResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[28]
+	mi := &file_weir_v1_groups_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2181,7 +2280,7 @@ func (x *GetOwnerResponse) String() string {
 func (*GetOwnerResponse) ProtoMessage() {}
 
 func (x *GetOwnerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[28]
+	mi := &file_weir_v1_groups_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2194,7 +2293,7 @@ func (x *GetOwnerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOwnerResponse.ProtoReflect.Descriptor instead.
 func (*GetOwnerResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{28}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GetOwnerResponse) GetHeader() *ResponseHeader {
@@ -2223,7 +2322,7 @@ type WatchOwnersRequest struct {
 
 func (x *WatchOwnersRequest) Reset() {
 	*x = WatchOwnersRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[29]
+	mi := &file_weir_v1_groups_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2235,7 +2334,7 @@ func (x *WatchOwnersRequest) String() string {
 func (*WatchOwnersRequest) ProtoMessage() {}
 
 func (x *WatchOwnersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[29]
+	mi := &file_weir_v1_groups_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2248,7 +2347,7 @@ func (x *WatchOwnersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchOwnersRequest.ProtoReflect.Descriptor instead.
 func (*WatchOwnersRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{29}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *WatchOwnersRequest) GetGroup() string {
@@ -2288,7 +2387,7 @@ type WatchOwnersResponse struct {
 
 func (x *WatchOwnersResponse) Reset() {
 	*x = WatchOwnersResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[30]
+	mi := &file_weir_v1_groups_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2300,7 +2399,7 @@ func (x *WatchOwnersResponse) String() string {
 func (*WatchOwnersResponse) ProtoMessage() {}
 
 func (x *WatchOwnersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[30]
+	mi := &file_weir_v1_groups_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2313,7 +2412,7 @@ func (x *WatchOwnersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchOwnersResponse.ProtoReflect.Descriptor instead.
 func (*WatchOwnersResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{30}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *WatchOwnersResponse) GetGeneration() uint64 {
@@ -2369,7 +2468,7 @@ var File_weir_v1_groups_proto protoreflect.FileDescriptor
 
 const file_weir_v1_groups_proto_rawDesc = "" +
 	"\n" +
-	"\x14weir/v1/groups.proto\x12\aweir.v1\x1a\x19weir/v1/changefeeds.proto\x1a\x14weir/v1/common.proto\x1a\x19weir/v1/dispatchers.proto\x1a\x16weir/v1/overview.proto\"\xb1\x04\n" +
+	"\x14weir/v1/groups.proto\x12\aweir.v1\x1a\x19weir/v1/changefeeds.proto\x1a\x14weir/v1/common.proto\x1a\x19weir/v1/dispatchers.proto\x1a\x16weir/v1/overview.proto\"\x93\x05\n" +
 	"\x05Group\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12,\n" +
@@ -2391,7 +2490,15 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"resizeLeft\x124\n" +
 	"\vauto_resize\x18\x10 \x01(\v2\x13.weir.v1.AutoResizeR\n" +
 	"autoResize\x12\x1c\n" +
-	"\tprotected\x18\x11 \x01(\bR\tprotected\"\x84\x01\n" +
+	"\tprotected\x18\x11 \x01(\bR\tprotected\x12#\n" +
+	"\x03lag\x18\x12 \x01(\v2\x11.weir.v1.GroupLagR\x03lag\x12\x1d\n" +
+	"\n" +
+	"watched_by\x18\x13 \x03(\tR\twatchedBy\x12\x1c\n" +
+	"\tunwatched\x18\x14 \x01(\tR\tunwatched\"R\n" +
+	"\bGroupLag\x12\x15\n" +
+	"\x06lag_ms\x18\x01 \x01(\x04R\x05lagMs\x12\x14\n" +
+	"\x05shard\x18\x02 \x01(\tR\x05shard\x12\x19\n" +
+	"\blimit_ms\x18\x03 \x01(\x04R\alimitMs\"\x84\x01\n" +
 	"\n" +
 	"AutoResize\x12\x1b\n" +
 	"\tmin_count\x18\x01 \x01(\rR\bminCount\x12\x1b\n" +
@@ -2414,7 +2521,7 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\aVacancy\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12)\n" +
 	"\x10stopping_address\x18\x02 \x01(\tR\x0fstoppingAddress\x12\x18\n" +
-	"\amerging\x18\x03 \x01(\bR\amerging\"\x95\x04\n" +
+	"\amerging\x18\x03 \x01(\bR\amerging\"\xbc\x04\n" +
 	"\x05Shard\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
@@ -2438,7 +2545,9 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"pinnedNode\x12\x14\n" +
 	"\x05count\x18\x11 \x01(\rR\x05count\x12\"\n" +
 	"\fpredecessors\x18\x12 \x01(\tR\fpredecessors\x12\x18\n" +
-	"\acursors\x18\x13 \x01(\tR\acursors\"\x8e\x02\n" +
+	"\acursors\x18\x13 \x01(\tR\acursors\x12\x1a\n" +
+	"\x06lag_ms\x18\x14 \x01(\x04H\x00R\x05lagMs\x88\x01\x01B\t\n" +
+	"\a_lag_ms\"\x8e\x02\n" +
 	"\x12CreateGroupRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -2586,117 +2695,119 @@ func file_weir_v1_groups_proto_rawDescGZIP() []byte {
 }
 
 var file_weir_v1_groups_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_weir_v1_groups_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_weir_v1_groups_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_weir_v1_groups_proto_goTypes = []any{
 	(GroupStatus)(0),             // 0: weir.v1.GroupStatus
 	(*Group)(nil),                // 1: weir.v1.Group
-	(*AutoResize)(nil),           // 2: weir.v1.AutoResize
-	(*Owner)(nil),                // 3: weir.v1.Owner
-	(*Vacancy)(nil),              // 4: weir.v1.Vacancy
-	(*Shard)(nil),                // 5: weir.v1.Shard
-	(*CreateGroupRequest)(nil),   // 6: weir.v1.CreateGroupRequest
-	(*CreateGroupResponse)(nil),  // 7: weir.v1.CreateGroupResponse
-	(*GetGroupRequest)(nil),      // 8: weir.v1.GetGroupRequest
-	(*GetGroupResponse)(nil),     // 9: weir.v1.GetGroupResponse
-	(*ListGroupsRequest)(nil),    // 10: weir.v1.ListGroupsRequest
-	(*ListGroupsResponse)(nil),   // 11: weir.v1.ListGroupsResponse
-	(*UpdateGroupRequest)(nil),   // 12: weir.v1.UpdateGroupRequest
-	(*UpdateGroupResponse)(nil),  // 13: weir.v1.UpdateGroupResponse
-	(*ChangeShardsRequest)(nil),  // 14: weir.v1.ChangeShardsRequest
-	(*ChangeShardsResponse)(nil), // 15: weir.v1.ChangeShardsResponse
-	(*ResizeGroupRequest)(nil),   // 16: weir.v1.ResizeGroupRequest
-	(*ResizeGroupResponse)(nil),  // 17: weir.v1.ResizeGroupResponse
-	(*ReshardRequest)(nil),       // 18: weir.v1.ReshardRequest
-	(*ReshardResponse)(nil),      // 19: weir.v1.ReshardResponse
-	(*PauseGroupRequest)(nil),    // 20: weir.v1.PauseGroupRequest
-	(*PauseGroupResponse)(nil),   // 21: weir.v1.PauseGroupResponse
-	(*ResumeGroupRequest)(nil),   // 22: weir.v1.ResumeGroupRequest
-	(*ResumeGroupResponse)(nil),  // 23: weir.v1.ResumeGroupResponse
-	(*RemoveGroupRequest)(nil),   // 24: weir.v1.RemoveGroupRequest
-	(*RemoveGroupResponse)(nil),  // 25: weir.v1.RemoveGroupResponse
-	(*ListShardsRequest)(nil),    // 26: weir.v1.ListShardsRequest
-	(*ListShardsResponse)(nil),   // 27: weir.v1.ListShardsResponse
-	(*GetOwnerRequest)(nil),      // 28: weir.v1.GetOwnerRequest
-	(*GetOwnerResponse)(nil),     // 29: weir.v1.GetOwnerResponse
-	(*WatchOwnersRequest)(nil),   // 30: weir.v1.WatchOwnersRequest
-	(*WatchOwnersResponse)(nil),  // 31: weir.v1.WatchOwnersResponse
-	(*PlacementRules)(nil),       // 32: weir.v1.PlacementRules
-	(*Concern)(nil),              // 33: weir.v1.Concern
-	(Phase)(0),                   // 34: weir.v1.Phase
-	(*RequestHeader)(nil),        // 35: weir.v1.RequestHeader
-	(*ResponseHeader)(nil),       // 36: weir.v1.ResponseHeader
-	(*ReadOptions)(nil),          // 37: weir.v1.ReadOptions
+	(*GroupLag)(nil),             // 2: weir.v1.GroupLag
+	(*AutoResize)(nil),           // 3: weir.v1.AutoResize
+	(*Owner)(nil),                // 4: weir.v1.Owner
+	(*Vacancy)(nil),              // 5: weir.v1.Vacancy
+	(*Shard)(nil),                // 6: weir.v1.Shard
+	(*CreateGroupRequest)(nil),   // 7: weir.v1.CreateGroupRequest
+	(*CreateGroupResponse)(nil),  // 8: weir.v1.CreateGroupResponse
+	(*GetGroupRequest)(nil),      // 9: weir.v1.GetGroupRequest
+	(*GetGroupResponse)(nil),     // 10: weir.v1.GetGroupResponse
+	(*ListGroupsRequest)(nil),    // 11: weir.v1.ListGroupsRequest
+	(*ListGroupsResponse)(nil),   // 12: weir.v1.ListGroupsResponse
+	(*UpdateGroupRequest)(nil),   // 13: weir.v1.UpdateGroupRequest
+	(*UpdateGroupResponse)(nil),  // 14: weir.v1.UpdateGroupResponse
+	(*ChangeShardsRequest)(nil),  // 15: weir.v1.ChangeShardsRequest
+	(*ChangeShardsResponse)(nil), // 16: weir.v1.ChangeShardsResponse
+	(*ResizeGroupRequest)(nil),   // 17: weir.v1.ResizeGroupRequest
+	(*ResizeGroupResponse)(nil),  // 18: weir.v1.ResizeGroupResponse
+	(*ReshardRequest)(nil),       // 19: weir.v1.ReshardRequest
+	(*ReshardResponse)(nil),      // 20: weir.v1.ReshardResponse
+	(*PauseGroupRequest)(nil),    // 21: weir.v1.PauseGroupRequest
+	(*PauseGroupResponse)(nil),   // 22: weir.v1.PauseGroupResponse
+	(*ResumeGroupRequest)(nil),   // 23: weir.v1.ResumeGroupRequest
+	(*ResumeGroupResponse)(nil),  // 24: weir.v1.ResumeGroupResponse
+	(*RemoveGroupRequest)(nil),   // 25: weir.v1.RemoveGroupRequest
+	(*RemoveGroupResponse)(nil),  // 26: weir.v1.RemoveGroupResponse
+	(*ListShardsRequest)(nil),    // 27: weir.v1.ListShardsRequest
+	(*ListShardsResponse)(nil),   // 28: weir.v1.ListShardsResponse
+	(*GetOwnerRequest)(nil),      // 29: weir.v1.GetOwnerRequest
+	(*GetOwnerResponse)(nil),     // 30: weir.v1.GetOwnerResponse
+	(*WatchOwnersRequest)(nil),   // 31: weir.v1.WatchOwnersRequest
+	(*WatchOwnersResponse)(nil),  // 32: weir.v1.WatchOwnersResponse
+	(*PlacementRules)(nil),       // 33: weir.v1.PlacementRules
+	(*Concern)(nil),              // 34: weir.v1.Concern
+	(Phase)(0),                   // 35: weir.v1.Phase
+	(*RequestHeader)(nil),        // 36: weir.v1.RequestHeader
+	(*ResponseHeader)(nil),       // 37: weir.v1.ResponseHeader
+	(*ReadOptions)(nil),          // 38: weir.v1.ReadOptions
 }
 var file_weir_v1_groups_proto_depIdxs = []int32{
 	0,  // 0: weir.v1.Group.status:type_name -> weir.v1.GroupStatus
-	32, // 1: weir.v1.Group.placement:type_name -> weir.v1.PlacementRules
-	33, // 2: weir.v1.Group.concerns:type_name -> weir.v1.Concern
-	2,  // 3: weir.v1.Group.auto_resize:type_name -> weir.v1.AutoResize
-	4,  // 4: weir.v1.Owner.vacancy:type_name -> weir.v1.Vacancy
-	34, // 5: weir.v1.Shard.phase:type_name -> weir.v1.Phase
-	35, // 6: weir.v1.CreateGroupRequest.header:type_name -> weir.v1.RequestHeader
-	32, // 7: weir.v1.CreateGroupRequest.placement:type_name -> weir.v1.PlacementRules
-	36, // 8: weir.v1.CreateGroupResponse.header:type_name -> weir.v1.ResponseHeader
-	37, // 9: weir.v1.GetGroupRequest.read:type_name -> weir.v1.ReadOptions
-	36, // 10: weir.v1.GetGroupResponse.header:type_name -> weir.v1.ResponseHeader
-	1,  // 11: weir.v1.GetGroupResponse.group:type_name -> weir.v1.Group
-	37, // 12: weir.v1.ListGroupsRequest.read:type_name -> weir.v1.ReadOptions
-	36, // 13: weir.v1.ListGroupsResponse.header:type_name -> weir.v1.ResponseHeader
-	1,  // 14: weir.v1.ListGroupsResponse.groups:type_name -> weir.v1.Group
-	35, // 15: weir.v1.UpdateGroupRequest.header:type_name -> weir.v1.RequestHeader
-	32, // 16: weir.v1.UpdateGroupRequest.placement:type_name -> weir.v1.PlacementRules
-	36, // 17: weir.v1.UpdateGroupResponse.header:type_name -> weir.v1.ResponseHeader
-	35, // 18: weir.v1.ChangeShardsRequest.header:type_name -> weir.v1.RequestHeader
-	36, // 19: weir.v1.ChangeShardsResponse.header:type_name -> weir.v1.ResponseHeader
-	35, // 20: weir.v1.ResizeGroupRequest.header:type_name -> weir.v1.RequestHeader
-	2,  // 21: weir.v1.ResizeGroupRequest.auto_resize:type_name -> weir.v1.AutoResize
-	36, // 22: weir.v1.ResizeGroupResponse.header:type_name -> weir.v1.ResponseHeader
-	35, // 23: weir.v1.ReshardRequest.header:type_name -> weir.v1.RequestHeader
-	36, // 24: weir.v1.ReshardResponse.header:type_name -> weir.v1.ResponseHeader
-	35, // 25: weir.v1.PauseGroupRequest.header:type_name -> weir.v1.RequestHeader
-	36, // 26: weir.v1.PauseGroupResponse.header:type_name -> weir.v1.ResponseHeader
-	35, // 27: weir.v1.ResumeGroupRequest.header:type_name -> weir.v1.RequestHeader
-	36, // 28: weir.v1.ResumeGroupResponse.header:type_name -> weir.v1.ResponseHeader
-	35, // 29: weir.v1.RemoveGroupRequest.header:type_name -> weir.v1.RequestHeader
-	36, // 30: weir.v1.RemoveGroupResponse.header:type_name -> weir.v1.ResponseHeader
-	37, // 31: weir.v1.ListShardsRequest.read:type_name -> weir.v1.ReadOptions
-	36, // 32: weir.v1.ListShardsResponse.header:type_name -> weir.v1.ResponseHeader
-	5,  // 33: weir.v1.ListShardsResponse.shards:type_name -> weir.v1.Shard
-	37, // 34: weir.v1.GetOwnerRequest.read:type_name -> weir.v1.ReadOptions
-	36, // 35: weir.v1.GetOwnerResponse.header:type_name -> weir.v1.ResponseHeader
-	3,  // 36: weir.v1.GetOwnerResponse.owner:type_name -> weir.v1.Owner
-	3,  // 37: weir.v1.WatchOwnersResponse.owners:type_name -> weir.v1.Owner
-	6,  // 38: weir.v1.Groups.CreateGroup:input_type -> weir.v1.CreateGroupRequest
-	8,  // 39: weir.v1.Groups.GetGroup:input_type -> weir.v1.GetGroupRequest
-	10, // 40: weir.v1.Groups.ListGroups:input_type -> weir.v1.ListGroupsRequest
-	12, // 41: weir.v1.Groups.UpdateGroup:input_type -> weir.v1.UpdateGroupRequest
-	14, // 42: weir.v1.Groups.ChangeShards:input_type -> weir.v1.ChangeShardsRequest
-	16, // 43: weir.v1.Groups.ResizeGroup:input_type -> weir.v1.ResizeGroupRequest
-	18, // 44: weir.v1.Groups.Reshard:input_type -> weir.v1.ReshardRequest
-	20, // 45: weir.v1.Groups.PauseGroup:input_type -> weir.v1.PauseGroupRequest
-	22, // 46: weir.v1.Groups.ResumeGroup:input_type -> weir.v1.ResumeGroupRequest
-	24, // 47: weir.v1.Groups.RemoveGroup:input_type -> weir.v1.RemoveGroupRequest
-	26, // 48: weir.v1.Groups.ListShards:input_type -> weir.v1.ListShardsRequest
-	28, // 49: weir.v1.Groups.GetOwner:input_type -> weir.v1.GetOwnerRequest
-	30, // 50: weir.v1.Groups.WatchOwners:input_type -> weir.v1.WatchOwnersRequest
-	7,  // 51: weir.v1.Groups.CreateGroup:output_type -> weir.v1.CreateGroupResponse
-	9,  // 52: weir.v1.Groups.GetGroup:output_type -> weir.v1.GetGroupResponse
-	11, // 53: weir.v1.Groups.ListGroups:output_type -> weir.v1.ListGroupsResponse
-	13, // 54: weir.v1.Groups.UpdateGroup:output_type -> weir.v1.UpdateGroupResponse
-	15, // 55: weir.v1.Groups.ChangeShards:output_type -> weir.v1.ChangeShardsResponse
-	17, // 56: weir.v1.Groups.ResizeGroup:output_type -> weir.v1.ResizeGroupResponse
-	19, // 57: weir.v1.Groups.Reshard:output_type -> weir.v1.ReshardResponse
-	21, // 58: weir.v1.Groups.PauseGroup:output_type -> weir.v1.PauseGroupResponse
-	23, // 59: weir.v1.Groups.ResumeGroup:output_type -> weir.v1.ResumeGroupResponse
-	25, // 60: weir.v1.Groups.RemoveGroup:output_type -> weir.v1.RemoveGroupResponse
-	27, // 61: weir.v1.Groups.ListShards:output_type -> weir.v1.ListShardsResponse
-	29, // 62: weir.v1.Groups.GetOwner:output_type -> weir.v1.GetOwnerResponse
-	31, // 63: weir.v1.Groups.WatchOwners:output_type -> weir.v1.WatchOwnersResponse
-	51, // [51:64] is the sub-list for method output_type
-	38, // [38:51] is the sub-list for method input_type
-	38, // [38:38] is the sub-list for extension type_name
-	38, // [38:38] is the sub-list for extension extendee
-	0,  // [0:38] is the sub-list for field type_name
+	33, // 1: weir.v1.Group.placement:type_name -> weir.v1.PlacementRules
+	34, // 2: weir.v1.Group.concerns:type_name -> weir.v1.Concern
+	3,  // 3: weir.v1.Group.auto_resize:type_name -> weir.v1.AutoResize
+	2,  // 4: weir.v1.Group.lag:type_name -> weir.v1.GroupLag
+	5,  // 5: weir.v1.Owner.vacancy:type_name -> weir.v1.Vacancy
+	35, // 6: weir.v1.Shard.phase:type_name -> weir.v1.Phase
+	36, // 7: weir.v1.CreateGroupRequest.header:type_name -> weir.v1.RequestHeader
+	33, // 8: weir.v1.CreateGroupRequest.placement:type_name -> weir.v1.PlacementRules
+	37, // 9: weir.v1.CreateGroupResponse.header:type_name -> weir.v1.ResponseHeader
+	38, // 10: weir.v1.GetGroupRequest.read:type_name -> weir.v1.ReadOptions
+	37, // 11: weir.v1.GetGroupResponse.header:type_name -> weir.v1.ResponseHeader
+	1,  // 12: weir.v1.GetGroupResponse.group:type_name -> weir.v1.Group
+	38, // 13: weir.v1.ListGroupsRequest.read:type_name -> weir.v1.ReadOptions
+	37, // 14: weir.v1.ListGroupsResponse.header:type_name -> weir.v1.ResponseHeader
+	1,  // 15: weir.v1.ListGroupsResponse.groups:type_name -> weir.v1.Group
+	36, // 16: weir.v1.UpdateGroupRequest.header:type_name -> weir.v1.RequestHeader
+	33, // 17: weir.v1.UpdateGroupRequest.placement:type_name -> weir.v1.PlacementRules
+	37, // 18: weir.v1.UpdateGroupResponse.header:type_name -> weir.v1.ResponseHeader
+	36, // 19: weir.v1.ChangeShardsRequest.header:type_name -> weir.v1.RequestHeader
+	37, // 20: weir.v1.ChangeShardsResponse.header:type_name -> weir.v1.ResponseHeader
+	36, // 21: weir.v1.ResizeGroupRequest.header:type_name -> weir.v1.RequestHeader
+	3,  // 22: weir.v1.ResizeGroupRequest.auto_resize:type_name -> weir.v1.AutoResize
+	37, // 23: weir.v1.ResizeGroupResponse.header:type_name -> weir.v1.ResponseHeader
+	36, // 24: weir.v1.ReshardRequest.header:type_name -> weir.v1.RequestHeader
+	37, // 25: weir.v1.ReshardResponse.header:type_name -> weir.v1.ResponseHeader
+	36, // 26: weir.v1.PauseGroupRequest.header:type_name -> weir.v1.RequestHeader
+	37, // 27: weir.v1.PauseGroupResponse.header:type_name -> weir.v1.ResponseHeader
+	36, // 28: weir.v1.ResumeGroupRequest.header:type_name -> weir.v1.RequestHeader
+	37, // 29: weir.v1.ResumeGroupResponse.header:type_name -> weir.v1.ResponseHeader
+	36, // 30: weir.v1.RemoveGroupRequest.header:type_name -> weir.v1.RequestHeader
+	37, // 31: weir.v1.RemoveGroupResponse.header:type_name -> weir.v1.ResponseHeader
+	38, // 32: weir.v1.ListShardsRequest.read:type_name -> weir.v1.ReadOptions
+	37, // 33: weir.v1.ListShardsResponse.header:type_name -> weir.v1.ResponseHeader
+	6,  // 34: weir.v1.ListShardsResponse.shards:type_name -> weir.v1.Shard
+	38, // 35: weir.v1.GetOwnerRequest.read:type_name -> weir.v1.ReadOptions
+	37, // 36: weir.v1.GetOwnerResponse.header:type_name -> weir.v1.ResponseHeader
+	4,  // 37: weir.v1.GetOwnerResponse.owner:type_name -> weir.v1.Owner
+	4,  // 38: weir.v1.WatchOwnersResponse.owners:type_name -> weir.v1.Owner
+	7,  // 39: weir.v1.Groups.CreateGroup:input_type -> weir.v1.CreateGroupRequest
+	9,  // 40: weir.v1.Groups.GetGroup:input_type -> weir.v1.GetGroupRequest
+	11, // 41: weir.v1.Groups.ListGroups:input_type -> weir.v1.ListGroupsRequest
+	13, // 42: weir.v1.Groups.UpdateGroup:input_type -> weir.v1.UpdateGroupRequest
+	15, // 43: weir.v1.Groups.ChangeShards:input_type -> weir.v1.ChangeShardsRequest
+	17, // 44: weir.v1.Groups.ResizeGroup:input_type -> weir.v1.ResizeGroupRequest
+	19, // 45: weir.v1.Groups.Reshard:input_type -> weir.v1.ReshardRequest
+	21, // 46: weir.v1.Groups.PauseGroup:input_type -> weir.v1.PauseGroupRequest
+	23, // 47: weir.v1.Groups.ResumeGroup:input_type -> weir.v1.ResumeGroupRequest
+	25, // 48: weir.v1.Groups.RemoveGroup:input_type -> weir.v1.RemoveGroupRequest
+	27, // 49: weir.v1.Groups.ListShards:input_type -> weir.v1.ListShardsRequest
+	29, // 50: weir.v1.Groups.GetOwner:input_type -> weir.v1.GetOwnerRequest
+	31, // 51: weir.v1.Groups.WatchOwners:input_type -> weir.v1.WatchOwnersRequest
+	8,  // 52: weir.v1.Groups.CreateGroup:output_type -> weir.v1.CreateGroupResponse
+	10, // 53: weir.v1.Groups.GetGroup:output_type -> weir.v1.GetGroupResponse
+	12, // 54: weir.v1.Groups.ListGroups:output_type -> weir.v1.ListGroupsResponse
+	14, // 55: weir.v1.Groups.UpdateGroup:output_type -> weir.v1.UpdateGroupResponse
+	16, // 56: weir.v1.Groups.ChangeShards:output_type -> weir.v1.ChangeShardsResponse
+	18, // 57: weir.v1.Groups.ResizeGroup:output_type -> weir.v1.ResizeGroupResponse
+	20, // 58: weir.v1.Groups.Reshard:output_type -> weir.v1.ReshardResponse
+	22, // 59: weir.v1.Groups.PauseGroup:output_type -> weir.v1.PauseGroupResponse
+	24, // 60: weir.v1.Groups.ResumeGroup:output_type -> weir.v1.ResumeGroupResponse
+	26, // 61: weir.v1.Groups.RemoveGroup:output_type -> weir.v1.RemoveGroupResponse
+	28, // 62: weir.v1.Groups.ListShards:output_type -> weir.v1.ListShardsResponse
+	30, // 63: weir.v1.Groups.GetOwner:output_type -> weir.v1.GetOwnerResponse
+	32, // 64: weir.v1.Groups.WatchOwners:output_type -> weir.v1.WatchOwnersResponse
+	52, // [52:65] is the sub-list for method output_type
+	39, // [39:52] is the sub-list for method input_type
+	39, // [39:39] is the sub-list for extension type_name
+	39, // [39:39] is the sub-list for extension extendee
+	0,  // [0:39] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_groups_proto_init() }
@@ -2708,7 +2819,8 @@ func file_weir_v1_groups_proto_init() {
 	file_weir_v1_common_proto_init()
 	file_weir_v1_dispatchers_proto_init()
 	file_weir_v1_overview_proto_init()
-	file_weir_v1_groups_proto_msgTypes[27].OneofWrappers = []any{
+	file_weir_v1_groups_proto_msgTypes[5].OneofWrappers = []any{}
+	file_weir_v1_groups_proto_msgTypes[28].OneofWrappers = []any{
 		(*GetOwnerRequest_Key)(nil),
 		(*GetOwnerRequest_Shard)(nil),
 	}
@@ -2718,7 +2830,7 @@ func file_weir_v1_groups_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_groups_proto_rawDesc), len(file_weir_v1_groups_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   31,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

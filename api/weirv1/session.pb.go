@@ -1170,7 +1170,9 @@ type Heartbeat struct {
 	// A worker that is about to shut down asks for its shards to be moved away first. It cannot take that back.
 	Leaving bool `protobuf:"varint,12,opt,name=leaving,proto3" json:"leaving,omitempty"`
 	// Set by a worker that serves requests.
-	Traffic       *Traffic `protobuf:"bytes,13,opt,name=traffic,proto3" json:"traffic,omitempty"`
+	Traffic *Traffic `protobuf:"bytes,13,opt,name=traffic,proto3" json:"traffic,omitempty"`
+	// Set by a worker after release 0.5.0.
+	Watchers      *Watchers `protobuf:"bytes,14,opt,name=watchers,proto3" json:"watchers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1296,6 +1298,77 @@ func (x *Heartbeat) GetTraffic() *Traffic {
 	return nil
 }
 
+func (x *Heartbeat) GetWatchers() *Watchers {
+	if x != nil {
+		return x.Watchers
+	}
+	return nil
+}
+
+// Watchers says what can make a worker report a stall, so that a group's health can say what it rests on.
+type Watchers struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The worker has begun a fenced transaction, and reports those that wait or keep failing.
+	Transactions bool `protobuf:"varint,1,opt,name=transactions,proto3" json:"transactions,omitempty"`
+	// How long a handler may run without progress; 0 if there is no deadline.
+	ProgressDeadlineMs uint64 `protobuf:"varint,2,opt,name=progress_deadline_ms,json=progressDeadlineMs,proto3" json:"progress_deadline_ms,omitempty"`
+	// The lag beyond which a shard is stalled; 0 if the worker measures none.
+	LagLimitMs    uint64 `protobuf:"varint,3,opt,name=lag_limit_ms,json=lagLimitMs,proto3" json:"lag_limit_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Watchers) Reset() {
+	*x = Watchers{}
+	mi := &file_weir_v1_session_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Watchers) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Watchers) ProtoMessage() {}
+
+func (x *Watchers) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_session_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Watchers.ProtoReflect.Descriptor instead.
+func (*Watchers) Descriptor() ([]byte, []int) {
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *Watchers) GetTransactions() bool {
+	if x != nil {
+		return x.Transactions
+	}
+	return false
+}
+
+func (x *Watchers) GetProgressDeadlineMs() uint64 {
+	if x != nil {
+		return x.ProgressDeadlineMs
+	}
+	return 0
+}
+
+func (x *Watchers) GetLagLimitMs() uint64 {
+	if x != nil {
+		return x.LagLimitMs
+	}
+	return 0
+}
+
 // Traffic describes the requests of a worker. Its totals count from the worker's start.
 type Traffic struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1317,7 +1390,7 @@ type Traffic struct {
 
 func (x *Traffic) Reset() {
 	*x = Traffic{}
-	mi := &file_weir_v1_session_proto_msgTypes[10]
+	mi := &file_weir_v1_session_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1329,7 +1402,7 @@ func (x *Traffic) String() string {
 func (*Traffic) ProtoMessage() {}
 
 func (x *Traffic) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[10]
+	mi := &file_weir_v1_session_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1342,7 +1415,7 @@ func (x *Traffic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Traffic.ProtoReflect.Descriptor instead.
 func (*Traffic) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{10}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Traffic) GetRequests() uint64 {
@@ -1407,7 +1480,7 @@ type Unreached struct {
 
 func (x *Unreached) Reset() {
 	*x = Unreached{}
-	mi := &file_weir_v1_session_proto_msgTypes[11]
+	mi := &file_weir_v1_session_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1419,7 +1492,7 @@ func (x *Unreached) String() string {
 func (*Unreached) ProtoMessage() {}
 
 func (x *Unreached) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[11]
+	mi := &file_weir_v1_session_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1432,7 +1505,7 @@ func (x *Unreached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Unreached.ProtoReflect.Descriptor instead.
 func (*Unreached) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{11}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Unreached) GetNode() string {
@@ -1477,7 +1550,7 @@ type PlacementReport struct {
 
 func (x *PlacementReport) Reset() {
 	*x = PlacementReport{}
-	mi := &file_weir_v1_session_proto_msgTypes[12]
+	mi := &file_weir_v1_session_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1489,7 +1562,7 @@ func (x *PlacementReport) String() string {
 func (*PlacementReport) ProtoMessage() {}
 
 func (x *PlacementReport) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[12]
+	mi := &file_weir_v1_session_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1502,7 +1575,7 @@ func (x *PlacementReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementReport.ProtoReflect.Descriptor instead.
 func (*PlacementReport) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{12}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *PlacementReport) GetPlacement() *PlacementPosition {
@@ -1564,7 +1637,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_weir_v1_session_proto_msgTypes[13]
+	mi := &file_weir_v1_session_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1576,7 +1649,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[13]
+	mi := &file_weir_v1_session_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1589,7 +1662,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{13}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Report) GetReports() []*PlacementReport {
@@ -1610,7 +1683,7 @@ type Pair struct {
 
 func (x *Pair) Reset() {
 	*x = Pair{}
-	mi := &file_weir_v1_session_proto_msgTypes[14]
+	mi := &file_weir_v1_session_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1622,7 +1695,7 @@ func (x *Pair) String() string {
 func (*Pair) ProtoMessage() {}
 
 func (x *Pair) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[14]
+	mi := &file_weir_v1_session_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1635,7 +1708,7 @@ func (x *Pair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pair.ProtoReflect.Descriptor instead.
 func (*Pair) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{14}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Pair) GetDispatcher() uint64 {
@@ -1665,7 +1738,7 @@ type BarrierKey struct {
 
 func (x *BarrierKey) Reset() {
 	*x = BarrierKey{}
-	mi := &file_weir_v1_session_proto_msgTypes[15]
+	mi := &file_weir_v1_session_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1677,7 +1750,7 @@ func (x *BarrierKey) String() string {
 func (*BarrierKey) ProtoMessage() {}
 
 func (x *BarrierKey) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[15]
+	mi := &file_weir_v1_session_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1690,7 +1763,7 @@ func (x *BarrierKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BarrierKey.ProtoReflect.Descriptor instead.
 func (*BarrierKey) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{15}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *BarrierKey) GetChangefeedId() uint64 {
@@ -1741,7 +1814,7 @@ type BarrierReport struct {
 
 func (x *BarrierReport) Reset() {
 	*x = BarrierReport{}
-	mi := &file_weir_v1_session_proto_msgTypes[16]
+	mi := &file_weir_v1_session_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1753,7 +1826,7 @@ func (x *BarrierReport) String() string {
 func (*BarrierReport) ProtoMessage() {}
 
 func (x *BarrierReport) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[16]
+	mi := &file_weir_v1_session_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1766,7 +1839,7 @@ func (x *BarrierReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BarrierReport.ProtoReflect.Descriptor instead.
 func (*BarrierReport) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{16}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *BarrierReport) GetKey() *BarrierKey {
@@ -1851,7 +1924,7 @@ type BarrierReports struct {
 
 func (x *BarrierReports) Reset() {
 	*x = BarrierReports{}
-	mi := &file_weir_v1_session_proto_msgTypes[17]
+	mi := &file_weir_v1_session_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1863,7 +1936,7 @@ func (x *BarrierReports) String() string {
 func (*BarrierReports) ProtoMessage() {}
 
 func (x *BarrierReports) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[17]
+	mi := &file_weir_v1_session_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1876,7 +1949,7 @@ func (x *BarrierReports) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BarrierReports.ProtoReflect.Descriptor instead.
 func (*BarrierReports) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{17}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *BarrierReports) GetSeq() uint64 {
@@ -1903,7 +1976,7 @@ type PairList struct {
 
 func (x *PairList) Reset() {
 	*x = PairList{}
-	mi := &file_weir_v1_session_proto_msgTypes[18]
+	mi := &file_weir_v1_session_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1915,7 +1988,7 @@ func (x *PairList) String() string {
 func (*PairList) ProtoMessage() {}
 
 func (x *PairList) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[18]
+	mi := &file_weir_v1_session_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1928,7 +2001,7 @@ func (x *PairList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PairList.ProtoReflect.Descriptor instead.
 func (*PairList) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{18}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PairList) GetPairs() []*Pair {
@@ -1955,7 +2028,7 @@ type SessionRequest struct {
 
 func (x *SessionRequest) Reset() {
 	*x = SessionRequest{}
-	mi := &file_weir_v1_session_proto_msgTypes[19]
+	mi := &file_weir_v1_session_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1967,7 +2040,7 @@ func (x *SessionRequest) String() string {
 func (*SessionRequest) ProtoMessage() {}
 
 func (x *SessionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[19]
+	mi := &file_weir_v1_session_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1980,7 +2053,7 @@ func (x *SessionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionRequest.ProtoReflect.Descriptor instead.
 func (*SessionRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{19}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *SessionRequest) GetMessage() isSessionRequest_Message {
@@ -2091,7 +2164,7 @@ type Ack struct {
 
 func (x *Ack) Reset() {
 	*x = Ack{}
-	mi := &file_weir_v1_session_proto_msgTypes[20]
+	mi := &file_weir_v1_session_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2103,7 +2176,7 @@ func (x *Ack) String() string {
 func (*Ack) ProtoMessage() {}
 
 func (x *Ack) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[20]
+	mi := &file_weir_v1_session_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2116,7 +2189,7 @@ func (x *Ack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ack.ProtoReflect.Descriptor instead.
 func (*Ack) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{20}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Ack) GetSeq() uint64 {
@@ -2212,7 +2285,7 @@ type Work struct {
 
 func (x *Work) Reset() {
 	*x = Work{}
-	mi := &file_weir_v1_session_proto_msgTypes[21]
+	mi := &file_weir_v1_session_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2224,7 +2297,7 @@ func (x *Work) String() string {
 func (*Work) ProtoMessage() {}
 
 func (x *Work) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[21]
+	mi := &file_weir_v1_session_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2237,7 +2310,7 @@ func (x *Work) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Work.ProtoReflect.Descriptor instead.
 func (*Work) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{21}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Work) GetChangefeed() string {
@@ -2409,7 +2482,7 @@ type Order struct {
 
 func (x *Order) Reset() {
 	*x = Order{}
-	mi := &file_weir_v1_session_proto_msgTypes[22]
+	mi := &file_weir_v1_session_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2421,7 +2494,7 @@ func (x *Order) String() string {
 func (*Order) ProtoMessage() {}
 
 func (x *Order) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[22]
+	mi := &file_weir_v1_session_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2434,7 +2507,7 @@ func (x *Order) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Order.ProtoReflect.Descriptor instead.
 func (*Order) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{22}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Order) GetKind() OrderKind {
@@ -2498,7 +2571,7 @@ type BarrierOrder struct {
 
 func (x *BarrierOrder) Reset() {
 	*x = BarrierOrder{}
-	mi := &file_weir_v1_session_proto_msgTypes[23]
+	mi := &file_weir_v1_session_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2510,7 +2583,7 @@ func (x *BarrierOrder) String() string {
 func (*BarrierOrder) ProtoMessage() {}
 
 func (x *BarrierOrder) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[23]
+	mi := &file_weir_v1_session_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2523,7 +2596,7 @@ func (x *BarrierOrder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BarrierOrder.ProtoReflect.Descriptor instead.
 func (*BarrierOrder) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{23}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *BarrierOrder) GetKey() *BarrierKey {
@@ -2610,7 +2683,7 @@ type TableMove struct {
 
 func (x *TableMove) Reset() {
 	*x = TableMove{}
-	mi := &file_weir_v1_session_proto_msgTypes[24]
+	mi := &file_weir_v1_session_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2622,7 +2695,7 @@ func (x *TableMove) String() string {
 func (*TableMove) ProtoMessage() {}
 
 func (x *TableMove) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[24]
+	mi := &file_weir_v1_session_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2635,7 +2708,7 @@ func (x *TableMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableMove.ProtoReflect.Descriptor instead.
 func (*TableMove) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{24}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *TableMove) GetSourceId() uint32 {
@@ -2676,7 +2749,7 @@ type TableTrace struct {
 
 func (x *TableTrace) Reset() {
 	*x = TableTrace{}
-	mi := &file_weir_v1_session_proto_msgTypes[25]
+	mi := &file_weir_v1_session_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2688,7 +2761,7 @@ func (x *TableTrace) String() string {
 func (*TableTrace) ProtoMessage() {}
 
 func (x *TableTrace) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[25]
+	mi := &file_weir_v1_session_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2701,7 +2774,7 @@ func (x *TableTrace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableTrace.ProtoReflect.Descriptor instead.
 func (*TableTrace) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{25}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *TableTrace) GetSourceId() uint32 {
@@ -2748,7 +2821,7 @@ type Orders struct {
 
 func (x *Orders) Reset() {
 	*x = Orders{}
-	mi := &file_weir_v1_session_proto_msgTypes[26]
+	mi := &file_weir_v1_session_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2760,7 +2833,7 @@ func (x *Orders) String() string {
 func (*Orders) ProtoMessage() {}
 
 func (x *Orders) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[26]
+	mi := &file_weir_v1_session_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2773,7 +2846,7 @@ func (x *Orders) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Orders.ProtoReflect.Descriptor instead.
 func (*Orders) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{26}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Orders) GetTerm() uint64 {
@@ -2822,7 +2895,7 @@ type ReportedPair struct {
 
 func (x *ReportedPair) Reset() {
 	*x = ReportedPair{}
-	mi := &file_weir_v1_session_proto_msgTypes[27]
+	mi := &file_weir_v1_session_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2834,7 +2907,7 @@ func (x *ReportedPair) String() string {
 func (*ReportedPair) ProtoMessage() {}
 
 func (x *ReportedPair) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[27]
+	mi := &file_weir_v1_session_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2847,7 +2920,7 @@ func (x *ReportedPair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportedPair.ProtoReflect.Descriptor instead.
 func (*ReportedPair) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{27}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ReportedPair) GetPair() *Pair {
@@ -2876,7 +2949,7 @@ type ReportAck struct {
 
 func (x *ReportAck) Reset() {
 	*x = ReportAck{}
-	mi := &file_weir_v1_session_proto_msgTypes[28]
+	mi := &file_weir_v1_session_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2888,7 +2961,7 @@ func (x *ReportAck) String() string {
 func (*ReportAck) ProtoMessage() {}
 
 func (x *ReportAck) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[28]
+	mi := &file_weir_v1_session_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2901,7 +2974,7 @@ func (x *ReportAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportAck.ProtoReflect.Descriptor instead.
 func (*ReportAck) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{28}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ReportAck) GetTerm() uint64 {
@@ -2940,7 +3013,7 @@ type BarrierAnswer struct {
 
 func (x *BarrierAnswer) Reset() {
 	*x = BarrierAnswer{}
-	mi := &file_weir_v1_session_proto_msgTypes[29]
+	mi := &file_weir_v1_session_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2952,7 +3025,7 @@ func (x *BarrierAnswer) String() string {
 func (*BarrierAnswer) ProtoMessage() {}
 
 func (x *BarrierAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[29]
+	mi := &file_weir_v1_session_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2965,7 +3038,7 @@ func (x *BarrierAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BarrierAnswer.ProtoReflect.Descriptor instead.
 func (*BarrierAnswer) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{29}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *BarrierAnswer) GetTerm() uint64 {
@@ -3006,7 +3079,7 @@ type AskBarriers struct {
 
 func (x *AskBarriers) Reset() {
 	*x = AskBarriers{}
-	mi := &file_weir_v1_session_proto_msgTypes[30]
+	mi := &file_weir_v1_session_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3018,7 +3091,7 @@ func (x *AskBarriers) String() string {
 func (*AskBarriers) ProtoMessage() {}
 
 func (x *AskBarriers) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[30]
+	mi := &file_weir_v1_session_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3031,7 +3104,7 @@ func (x *AskBarriers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskBarriers.ProtoReflect.Descriptor instead.
 func (*AskBarriers) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{30}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *AskBarriers) GetKey() *BarrierKey {
@@ -3050,7 +3123,7 @@ type AskList struct {
 
 func (x *AskList) Reset() {
 	*x = AskList{}
-	mi := &file_weir_v1_session_proto_msgTypes[31]
+	mi := &file_weir_v1_session_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3062,7 +3135,7 @@ func (x *AskList) String() string {
 func (*AskList) ProtoMessage() {}
 
 func (x *AskList) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[31]
+	mi := &file_weir_v1_session_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3075,7 +3148,7 @@ func (x *AskList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskList.ProtoReflect.Descriptor instead.
 func (*AskList) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{31}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{32}
 }
 
 // Release sends a changefeed's watermark to the node that runs its trigger dispatcher, so that the source can discard older
@@ -3091,7 +3164,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_weir_v1_session_proto_msgTypes[32]
+	mi := &file_weir_v1_session_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3103,7 +3176,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[32]
+	mi := &file_weir_v1_session_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3116,7 +3189,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{32}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Release) GetChangefeed() uint64 {
@@ -3155,7 +3228,7 @@ type Close struct {
 
 func (x *Close) Reset() {
 	*x = Close{}
-	mi := &file_weir_v1_session_proto_msgTypes[33]
+	mi := &file_weir_v1_session_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3167,7 +3240,7 @@ func (x *Close) String() string {
 func (*Close) ProtoMessage() {}
 
 func (x *Close) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[33]
+	mi := &file_weir_v1_session_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3180,7 +3253,7 @@ func (x *Close) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Close.ProtoReflect.Descriptor instead.
 func (*Close) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{33}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Close) GetReason() string {
@@ -3224,7 +3297,7 @@ type SessionResponse struct {
 
 func (x *SessionResponse) Reset() {
 	*x = SessionResponse{}
-	mi := &file_weir_v1_session_proto_msgTypes[34]
+	mi := &file_weir_v1_session_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3236,7 +3309,7 @@ func (x *SessionResponse) String() string {
 func (*SessionResponse) ProtoMessage() {}
 
 func (x *SessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_session_proto_msgTypes[34]
+	mi := &file_weir_v1_session_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3249,7 +3322,7 @@ func (x *SessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionResponse.ProtoReflect.Descriptor instead.
 func (*SessionResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{34}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SessionResponse) GetMessage() isSessionResponse_Message {
@@ -3461,7 +3534,7 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\x04Crew\x12#\n" +
 	"\rchangefeed_id\x18\x01 \x01(\x04R\fchangefeedId\x12\x19\n" +
 	"\bset_hash\x18\x02 \x01(\x06R\asetHash\x12+\n" +
-	"\aminimum\x18\x03 \x01(\v2\x11.weir.v1.PositionR\aminimum\"\xc4\x03\n" +
+	"\aminimum\x18\x03 \x01(\v2\x11.weir.v1.PositionR\aminimum\"\xf3\x03\n" +
 	"\tHeartbeat\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1b\n" +
 	"\tgate_open\x18\x02 \x01(\bR\bgateOpen\x12\x1f\n" +
@@ -3479,7 +3552,13 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	" \x03(\v2\x11.weir.v1.ProgressR\bprogress\x12#\n" +
 	"\x05crews\x18\v \x03(\v2\r.weir.v1.CrewR\x05crews\x12\x18\n" +
 	"\aleaving\x18\f \x01(\bR\aleaving\x12*\n" +
-	"\atraffic\x18\r \x01(\v2\x10.weir.v1.TrafficR\atraffic\"\xed\x01\n" +
+	"\atraffic\x18\r \x01(\v2\x10.weir.v1.TrafficR\atraffic\x12-\n" +
+	"\bwatchers\x18\x0e \x01(\v2\x11.weir.v1.WatchersR\bwatchers\"\x82\x01\n" +
+	"\bWatchers\x12\"\n" +
+	"\ftransactions\x18\x01 \x01(\bR\ftransactions\x120\n" +
+	"\x14progress_deadline_ms\x18\x02 \x01(\x04R\x12progressDeadlineMs\x12 \n" +
+	"\flag_limit_ms\x18\x03 \x01(\x04R\n" +
+	"lagLimitMs\"\xed\x01\n" +
 	"\aTraffic\x12\x1a\n" +
 	"\brequests\x18\x01 \x01(\x04R\brequests\x12\x16\n" +
 	"\x06errors\x18\x02 \x01(\x04R\x06errors\x12\x1a\n" +
@@ -3708,7 +3787,7 @@ func file_weir_v1_session_proto_rawDescGZIP() []byte {
 }
 
 var file_weir_v1_session_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_weir_v1_session_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
+var file_weir_v1_session_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
 var file_weir_v1_session_proto_goTypes = []any{
 	(ReportKind)(0),            // 0: weir.v1.ReportKind
 	(BarrierSaid)(0),           // 1: weir.v1.BarrierSaid
@@ -3725,117 +3804,119 @@ var file_weir_v1_session_proto_goTypes = []any{
 	(*Hello)(nil),              // 12: weir.v1.Hello
 	(*Crew)(nil),               // 13: weir.v1.Crew
 	(*Heartbeat)(nil),          // 14: weir.v1.Heartbeat
-	(*Traffic)(nil),            // 15: weir.v1.Traffic
-	(*Unreached)(nil),          // 16: weir.v1.Unreached
-	(*PlacementReport)(nil),    // 17: weir.v1.PlacementReport
-	(*Report)(nil),             // 18: weir.v1.Report
-	(*Pair)(nil),               // 19: weir.v1.Pair
-	(*BarrierKey)(nil),         // 20: weir.v1.BarrierKey
-	(*BarrierReport)(nil),      // 21: weir.v1.BarrierReport
-	(*BarrierReports)(nil),     // 22: weir.v1.BarrierReports
-	(*PairList)(nil),           // 23: weir.v1.PairList
-	(*SessionRequest)(nil),     // 24: weir.v1.SessionRequest
-	(*Ack)(nil),                // 25: weir.v1.Ack
-	(*Work)(nil),               // 26: weir.v1.Work
-	(*Order)(nil),              // 27: weir.v1.Order
-	(*BarrierOrder)(nil),       // 28: weir.v1.BarrierOrder
-	(*TableMove)(nil),          // 29: weir.v1.TableMove
-	(*TableTrace)(nil),         // 30: weir.v1.TableTrace
-	(*Orders)(nil),             // 31: weir.v1.Orders
-	(*ReportedPair)(nil),       // 32: weir.v1.ReportedPair
-	(*ReportAck)(nil),          // 33: weir.v1.ReportAck
-	(*BarrierAnswer)(nil),      // 34: weir.v1.BarrierAnswer
-	(*AskBarriers)(nil),        // 35: weir.v1.AskBarriers
-	(*AskList)(nil),            // 36: weir.v1.AskList
-	(*Release)(nil),            // 37: weir.v1.Release
-	(*Close)(nil),              // 38: weir.v1.Close
-	(*SessionResponse)(nil),    // 39: weir.v1.SessionResponse
-	nil,                        // 40: weir.v1.RegisterRequest.LabelsEntry
-	(*RequestHeader)(nil),      // 41: weir.v1.RequestHeader
-	(*ResponseHeader)(nil),     // 42: weir.v1.ResponseHeader
-	(*Position)(nil),           // 43: weir.v1.Position
-	(*Progress)(nil),           // 44: weir.v1.Progress
-	(*ErrorParts)(nil),         // 45: weir.v1.ErrorParts
-	(*BarrierSpec)(nil),        // 46: weir.v1.BarrierSpec
-	(*Span)(nil),               // 47: weir.v1.Span
-	(*TableRef)(nil),           // 48: weir.v1.TableRef
+	(*Watchers)(nil),           // 15: weir.v1.Watchers
+	(*Traffic)(nil),            // 16: weir.v1.Traffic
+	(*Unreached)(nil),          // 17: weir.v1.Unreached
+	(*PlacementReport)(nil),    // 18: weir.v1.PlacementReport
+	(*Report)(nil),             // 19: weir.v1.Report
+	(*Pair)(nil),               // 20: weir.v1.Pair
+	(*BarrierKey)(nil),         // 21: weir.v1.BarrierKey
+	(*BarrierReport)(nil),      // 22: weir.v1.BarrierReport
+	(*BarrierReports)(nil),     // 23: weir.v1.BarrierReports
+	(*PairList)(nil),           // 24: weir.v1.PairList
+	(*SessionRequest)(nil),     // 25: weir.v1.SessionRequest
+	(*Ack)(nil),                // 26: weir.v1.Ack
+	(*Work)(nil),               // 27: weir.v1.Work
+	(*Order)(nil),              // 28: weir.v1.Order
+	(*BarrierOrder)(nil),       // 29: weir.v1.BarrierOrder
+	(*TableMove)(nil),          // 30: weir.v1.TableMove
+	(*TableTrace)(nil),         // 31: weir.v1.TableTrace
+	(*Orders)(nil),             // 32: weir.v1.Orders
+	(*ReportedPair)(nil),       // 33: weir.v1.ReportedPair
+	(*ReportAck)(nil),          // 34: weir.v1.ReportAck
+	(*BarrierAnswer)(nil),      // 35: weir.v1.BarrierAnswer
+	(*AskBarriers)(nil),        // 36: weir.v1.AskBarriers
+	(*AskList)(nil),            // 37: weir.v1.AskList
+	(*Release)(nil),            // 38: weir.v1.Release
+	(*Close)(nil),              // 39: weir.v1.Close
+	(*SessionResponse)(nil),    // 40: weir.v1.SessionResponse
+	nil,                        // 41: weir.v1.RegisterRequest.LabelsEntry
+	(*RequestHeader)(nil),      // 42: weir.v1.RequestHeader
+	(*ResponseHeader)(nil),     // 43: weir.v1.ResponseHeader
+	(*Position)(nil),           // 44: weir.v1.Position
+	(*Progress)(nil),           // 45: weir.v1.Progress
+	(*ErrorParts)(nil),         // 46: weir.v1.ErrorParts
+	(*BarrierSpec)(nil),        // 47: weir.v1.BarrierSpec
+	(*Span)(nil),               // 48: weir.v1.Span
+	(*TableRef)(nil),           // 49: weir.v1.TableRef
 }
 var file_weir_v1_session_proto_depIdxs = []int32{
-	41, // 0: weir.v1.RegisterRequest.header:type_name -> weir.v1.RequestHeader
-	40, // 1: weir.v1.RegisterRequest.labels:type_name -> weir.v1.RegisterRequest.LabelsEntry
-	42, // 2: weir.v1.RegisterResponse.header:type_name -> weir.v1.ResponseHeader
-	43, // 3: weir.v1.PlacementPosition.position:type_name -> weir.v1.Position
-	41, // 4: weir.v1.GoodbyeRequest.header:type_name -> weir.v1.RequestHeader
+	42, // 0: weir.v1.RegisterRequest.header:type_name -> weir.v1.RequestHeader
+	41, // 1: weir.v1.RegisterRequest.labels:type_name -> weir.v1.RegisterRequest.LabelsEntry
+	43, // 2: weir.v1.RegisterResponse.header:type_name -> weir.v1.ResponseHeader
+	44, // 3: weir.v1.PlacementPosition.position:type_name -> weir.v1.Position
+	42, // 4: weir.v1.GoodbyeRequest.header:type_name -> weir.v1.RequestHeader
 	7,  // 5: weir.v1.GoodbyeRequest.stopped:type_name -> weir.v1.PlacementPosition
-	42, // 6: weir.v1.GoodbyeResponse.header:type_name -> weir.v1.ResponseHeader
-	41, // 7: weir.v1.ReportExitRequest.header:type_name -> weir.v1.RequestHeader
-	42, // 8: weir.v1.ReportExitResponse.header:type_name -> weir.v1.ResponseHeader
-	43, // 9: weir.v1.Crew.minimum:type_name -> weir.v1.Position
-	44, // 10: weir.v1.Heartbeat.progress:type_name -> weir.v1.Progress
+	43, // 6: weir.v1.GoodbyeResponse.header:type_name -> weir.v1.ResponseHeader
+	42, // 7: weir.v1.ReportExitRequest.header:type_name -> weir.v1.RequestHeader
+	43, // 8: weir.v1.ReportExitResponse.header:type_name -> weir.v1.ResponseHeader
+	44, // 9: weir.v1.Crew.minimum:type_name -> weir.v1.Position
+	45, // 10: weir.v1.Heartbeat.progress:type_name -> weir.v1.Progress
 	13, // 11: weir.v1.Heartbeat.crews:type_name -> weir.v1.Crew
-	15, // 12: weir.v1.Heartbeat.traffic:type_name -> weir.v1.Traffic
-	16, // 13: weir.v1.Traffic.unreached:type_name -> weir.v1.Unreached
-	7,  // 14: weir.v1.PlacementReport.placement:type_name -> weir.v1.PlacementPosition
-	0,  // 15: weir.v1.PlacementReport.what:type_name -> weir.v1.ReportKind
-	45, // 16: weir.v1.PlacementReport.parts:type_name -> weir.v1.ErrorParts
-	17, // 17: weir.v1.Report.reports:type_name -> weir.v1.PlacementReport
-	43, // 18: weir.v1.BarrierKey.at:type_name -> weir.v1.Position
-	20, // 19: weir.v1.BarrierReport.key:type_name -> weir.v1.BarrierKey
-	1,  // 20: weir.v1.BarrierReport.what:type_name -> weir.v1.BarrierSaid
-	19, // 21: weir.v1.BarrierReport.pairs:type_name -> weir.v1.Pair
-	43, // 22: weir.v1.BarrierReport.earlier:type_name -> weir.v1.Position
-	46, // 23: weir.v1.BarrierReport.spec:type_name -> weir.v1.BarrierSpec
-	30, // 24: weir.v1.BarrierReport.traces:type_name -> weir.v1.TableTrace
-	21, // 25: weir.v1.BarrierReports.reports:type_name -> weir.v1.BarrierReport
-	19, // 26: weir.v1.PairList.pairs:type_name -> weir.v1.Pair
-	12, // 27: weir.v1.SessionRequest.hello:type_name -> weir.v1.Hello
-	14, // 28: weir.v1.SessionRequest.heartbeat:type_name -> weir.v1.Heartbeat
-	18, // 29: weir.v1.SessionRequest.report:type_name -> weir.v1.Report
-	23, // 30: weir.v1.SessionRequest.list:type_name -> weir.v1.PairList
-	22, // 31: weir.v1.SessionRequest.barrier_reports:type_name -> weir.v1.BarrierReports
-	47, // 32: weir.v1.Work.span:type_name -> weir.v1.Span
-	43, // 33: weir.v1.Work.start:type_name -> weir.v1.Position
-	43, // 34: weir.v1.Work.sync_point_after:type_name -> weir.v1.Position
-	43, // 35: weir.v1.Work.origin:type_name -> weir.v1.Position
-	2,  // 36: weir.v1.Order.kind:type_name -> weir.v1.OrderKind
-	26, // 37: weir.v1.Order.work:type_name -> weir.v1.Work
-	20, // 38: weir.v1.BarrierOrder.key:type_name -> weir.v1.BarrierKey
-	3,  // 39: weir.v1.BarrierOrder.action:type_name -> weir.v1.BarrierAction
-	19, // 40: weir.v1.BarrierOrder.pairs:type_name -> weir.v1.Pair
-	48, // 41: weir.v1.BarrierOrder.tables:type_name -> weir.v1.TableRef
-	48, // 42: weir.v1.BarrierOrder.spared:type_name -> weir.v1.TableRef
-	29, // 43: weir.v1.BarrierOrder.moves:type_name -> weir.v1.TableMove
-	48, // 44: weir.v1.TableMove.from:type_name -> weir.v1.TableRef
-	48, // 45: weir.v1.TableMove.to:type_name -> weir.v1.TableRef
-	27, // 46: weir.v1.Orders.orders:type_name -> weir.v1.Order
-	28, // 47: weir.v1.Orders.barriers:type_name -> weir.v1.BarrierOrder
-	19, // 48: weir.v1.ReportedPair.pair:type_name -> weir.v1.Pair
-	0,  // 49: weir.v1.ReportedPair.what:type_name -> weir.v1.ReportKind
-	32, // 50: weir.v1.ReportAck.pairs:type_name -> weir.v1.ReportedPair
-	4,  // 51: weir.v1.BarrierAnswer.answers:type_name -> weir.v1.ReportAnswer
-	20, // 52: weir.v1.AskBarriers.key:type_name -> weir.v1.BarrierKey
-	43, // 53: weir.v1.Release.watermark:type_name -> weir.v1.Position
-	25, // 54: weir.v1.SessionResponse.ack:type_name -> weir.v1.Ack
-	31, // 55: weir.v1.SessionResponse.orders:type_name -> weir.v1.Orders
-	33, // 56: weir.v1.SessionResponse.report_ack:type_name -> weir.v1.ReportAck
-	36, // 57: weir.v1.SessionResponse.ask_list:type_name -> weir.v1.AskList
-	38, // 58: weir.v1.SessionResponse.close:type_name -> weir.v1.Close
-	34, // 59: weir.v1.SessionResponse.barrier_answer:type_name -> weir.v1.BarrierAnswer
-	35, // 60: weir.v1.SessionResponse.ask_barriers:type_name -> weir.v1.AskBarriers
-	37, // 61: weir.v1.SessionResponse.release:type_name -> weir.v1.Release
-	5,  // 62: weir.v1.NodeSession.Register:input_type -> weir.v1.RegisterRequest
-	8,  // 63: weir.v1.NodeSession.Goodbye:input_type -> weir.v1.GoodbyeRequest
-	10, // 64: weir.v1.NodeSession.ReportExit:input_type -> weir.v1.ReportExitRequest
-	24, // 65: weir.v1.NodeSession.Session:input_type -> weir.v1.SessionRequest
-	6,  // 66: weir.v1.NodeSession.Register:output_type -> weir.v1.RegisterResponse
-	9,  // 67: weir.v1.NodeSession.Goodbye:output_type -> weir.v1.GoodbyeResponse
-	11, // 68: weir.v1.NodeSession.ReportExit:output_type -> weir.v1.ReportExitResponse
-	39, // 69: weir.v1.NodeSession.Session:output_type -> weir.v1.SessionResponse
-	66, // [66:70] is the sub-list for method output_type
-	62, // [62:66] is the sub-list for method input_type
-	62, // [62:62] is the sub-list for extension type_name
-	62, // [62:62] is the sub-list for extension extendee
-	0,  // [0:62] is the sub-list for field type_name
+	16, // 12: weir.v1.Heartbeat.traffic:type_name -> weir.v1.Traffic
+	15, // 13: weir.v1.Heartbeat.watchers:type_name -> weir.v1.Watchers
+	17, // 14: weir.v1.Traffic.unreached:type_name -> weir.v1.Unreached
+	7,  // 15: weir.v1.PlacementReport.placement:type_name -> weir.v1.PlacementPosition
+	0,  // 16: weir.v1.PlacementReport.what:type_name -> weir.v1.ReportKind
+	46, // 17: weir.v1.PlacementReport.parts:type_name -> weir.v1.ErrorParts
+	18, // 18: weir.v1.Report.reports:type_name -> weir.v1.PlacementReport
+	44, // 19: weir.v1.BarrierKey.at:type_name -> weir.v1.Position
+	21, // 20: weir.v1.BarrierReport.key:type_name -> weir.v1.BarrierKey
+	1,  // 21: weir.v1.BarrierReport.what:type_name -> weir.v1.BarrierSaid
+	20, // 22: weir.v1.BarrierReport.pairs:type_name -> weir.v1.Pair
+	44, // 23: weir.v1.BarrierReport.earlier:type_name -> weir.v1.Position
+	47, // 24: weir.v1.BarrierReport.spec:type_name -> weir.v1.BarrierSpec
+	31, // 25: weir.v1.BarrierReport.traces:type_name -> weir.v1.TableTrace
+	22, // 26: weir.v1.BarrierReports.reports:type_name -> weir.v1.BarrierReport
+	20, // 27: weir.v1.PairList.pairs:type_name -> weir.v1.Pair
+	12, // 28: weir.v1.SessionRequest.hello:type_name -> weir.v1.Hello
+	14, // 29: weir.v1.SessionRequest.heartbeat:type_name -> weir.v1.Heartbeat
+	19, // 30: weir.v1.SessionRequest.report:type_name -> weir.v1.Report
+	24, // 31: weir.v1.SessionRequest.list:type_name -> weir.v1.PairList
+	23, // 32: weir.v1.SessionRequest.barrier_reports:type_name -> weir.v1.BarrierReports
+	48, // 33: weir.v1.Work.span:type_name -> weir.v1.Span
+	44, // 34: weir.v1.Work.start:type_name -> weir.v1.Position
+	44, // 35: weir.v1.Work.sync_point_after:type_name -> weir.v1.Position
+	44, // 36: weir.v1.Work.origin:type_name -> weir.v1.Position
+	2,  // 37: weir.v1.Order.kind:type_name -> weir.v1.OrderKind
+	27, // 38: weir.v1.Order.work:type_name -> weir.v1.Work
+	21, // 39: weir.v1.BarrierOrder.key:type_name -> weir.v1.BarrierKey
+	3,  // 40: weir.v1.BarrierOrder.action:type_name -> weir.v1.BarrierAction
+	20, // 41: weir.v1.BarrierOrder.pairs:type_name -> weir.v1.Pair
+	49, // 42: weir.v1.BarrierOrder.tables:type_name -> weir.v1.TableRef
+	49, // 43: weir.v1.BarrierOrder.spared:type_name -> weir.v1.TableRef
+	30, // 44: weir.v1.BarrierOrder.moves:type_name -> weir.v1.TableMove
+	49, // 45: weir.v1.TableMove.from:type_name -> weir.v1.TableRef
+	49, // 46: weir.v1.TableMove.to:type_name -> weir.v1.TableRef
+	28, // 47: weir.v1.Orders.orders:type_name -> weir.v1.Order
+	29, // 48: weir.v1.Orders.barriers:type_name -> weir.v1.BarrierOrder
+	20, // 49: weir.v1.ReportedPair.pair:type_name -> weir.v1.Pair
+	0,  // 50: weir.v1.ReportedPair.what:type_name -> weir.v1.ReportKind
+	33, // 51: weir.v1.ReportAck.pairs:type_name -> weir.v1.ReportedPair
+	4,  // 52: weir.v1.BarrierAnswer.answers:type_name -> weir.v1.ReportAnswer
+	21, // 53: weir.v1.AskBarriers.key:type_name -> weir.v1.BarrierKey
+	44, // 54: weir.v1.Release.watermark:type_name -> weir.v1.Position
+	26, // 55: weir.v1.SessionResponse.ack:type_name -> weir.v1.Ack
+	32, // 56: weir.v1.SessionResponse.orders:type_name -> weir.v1.Orders
+	34, // 57: weir.v1.SessionResponse.report_ack:type_name -> weir.v1.ReportAck
+	37, // 58: weir.v1.SessionResponse.ask_list:type_name -> weir.v1.AskList
+	39, // 59: weir.v1.SessionResponse.close:type_name -> weir.v1.Close
+	35, // 60: weir.v1.SessionResponse.barrier_answer:type_name -> weir.v1.BarrierAnswer
+	36, // 61: weir.v1.SessionResponse.ask_barriers:type_name -> weir.v1.AskBarriers
+	38, // 62: weir.v1.SessionResponse.release:type_name -> weir.v1.Release
+	5,  // 63: weir.v1.NodeSession.Register:input_type -> weir.v1.RegisterRequest
+	8,  // 64: weir.v1.NodeSession.Goodbye:input_type -> weir.v1.GoodbyeRequest
+	10, // 65: weir.v1.NodeSession.ReportExit:input_type -> weir.v1.ReportExitRequest
+	25, // 66: weir.v1.NodeSession.Session:input_type -> weir.v1.SessionRequest
+	6,  // 67: weir.v1.NodeSession.Register:output_type -> weir.v1.RegisterResponse
+	9,  // 68: weir.v1.NodeSession.Goodbye:output_type -> weir.v1.GoodbyeResponse
+	11, // 69: weir.v1.NodeSession.ReportExit:output_type -> weir.v1.ReportExitResponse
+	40, // 70: weir.v1.NodeSession.Session:output_type -> weir.v1.SessionResponse
+	67, // [67:71] is the sub-list for method output_type
+	63, // [63:67] is the sub-list for method input_type
+	63, // [63:63] is the sub-list for extension type_name
+	63, // [63:63] is the sub-list for extension extendee
+	0,  // [0:63] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_session_proto_init() }
@@ -3847,14 +3928,14 @@ func file_weir_v1_session_proto_init() {
 	file_weir_v1_common_proto_init()
 	file_weir_v1_dispatchers_proto_init()
 	file_weir_v1_tables_proto_init()
-	file_weir_v1_session_proto_msgTypes[19].OneofWrappers = []any{
+	file_weir_v1_session_proto_msgTypes[20].OneofWrappers = []any{
 		(*SessionRequest_Hello)(nil),
 		(*SessionRequest_Heartbeat)(nil),
 		(*SessionRequest_Report)(nil),
 		(*SessionRequest_List)(nil),
 		(*SessionRequest_BarrierReports)(nil),
 	}
-	file_weir_v1_session_proto_msgTypes[34].OneofWrappers = []any{
+	file_weir_v1_session_proto_msgTypes[35].OneofWrappers = []any{
 		(*SessionResponse_Ack)(nil),
 		(*SessionResponse_Orders)(nil),
 		(*SessionResponse_ReportAck)(nil),
@@ -3870,7 +3951,7 @@ func file_weir_v1_session_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_session_proto_rawDesc), len(file_weir_v1_session_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   36,
+			NumMessages:   37,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -33,6 +33,8 @@ tests:
       - {series: 'weir_changefeed_health{job="weir", changefeed="b", health="retrying"}', values: 0x9 1x29 0x80}
       - {series: 'weir_group_concern{job="weir", group="g", reason="NO_WORKER"}', values: _x10 1x29 stale}
       - {series: 'weir_group_concern{job="weir", group="h", reason="NODE_SUSPECT"}', values: _x10 0x29 stale}
+      - {series: 'weir_group_lag_seconds{job="weir", group="j"}', values: 60x10 61x28 0x80}
+      - {series: 'weir_group_lag_limit_seconds{job="weir", group="j"}', values: 60x120}
       - {series: 'weir_group_concern{job="weir", group="i", reason="GROUP_PAUSED"}', values: 0x120}
       - {series: 'weir_changefeed_skipped_tables{job="weir", changefeed="c"}', values: 0x9 2x29 0x80}
       - {series: 'weir_changefeed_suspect_nodes{job="weir", changefeed="c", node="n3"}', values: _x10 1x29 stale}
@@ -87,6 +89,7 @@ tests:
           - {value: 1, labels: '{alertname="WeirChangefeedLagging", changefeed="d"}'}
           - {value: 1, labels: '{alertname="WeirWatermarkStalled", changefeed="d"}'}
           - {value: 1, labels: '{alertname="WeirGroupNeedsAction", group="g", reason="NO_WORKER"}'}
+          - {value: 1, labels: '{alertname="WeirGroupLagging", group="j"}'}
           - {value: 1, labels: '{alertname="WeirGroupDegraded", group="h"}'}
           - {value: 1, labels: '{alertname="WeirSourceNeedsAction", changefeed="e", reason="SLOT_LOST"}'}
           - {value: 1, labels: '{alertname="WeirSourceRetainsWAL", changefeed="f", reason="WAL_RETAINED"}'}

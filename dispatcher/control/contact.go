@@ -26,6 +26,9 @@ func (l *Leader) Contact(view *fsm.View, n *fsm.Node) (grouphealth.Contact, bool
 	}
 	c := r.contact(view, n, r.cfg.Clock.Now())
 	c.Requests = r.outliers.verdict(n.Incarnation)
+	if p := r.peer(n.Incarnation); p != nil {
+		c.Watchers, c.HasTraffic = p.watchers.Load(), p.traffic.Load() != nil
+	}
 	return c, true
 }
 

@@ -26,6 +26,7 @@ type peer struct {
 	lease        atomic.Int64                    // a time.Duration, likewise
 	handover     handover
 	traffic      atomic.Pointer[session.Traffic]
+	watchers     atomic.Pointer[session.Watchers]
 
 	mu           sync.Mutex
 	session      *nodeSession // nil while disconnected

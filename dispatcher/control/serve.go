@@ -128,6 +128,7 @@ func (r *leaderTerm) heartbeat(k *nodeSession, hb *session.Heartbeat) {
 		k.peer.traffic.Store(hb.Traffic)
 		r.outliers.follow(node.Group)
 	}
+	k.peer.watchers.Store(hb.Watchers)
 	r.noteReturn(k.peer, &node, hb, at)
 	k.peer.recordHeartbeat(hb, at, setEqual, empty)
 	if node.Status == fsm.NodeStatusLive {

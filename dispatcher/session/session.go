@@ -63,6 +63,16 @@ type Heartbeat struct {
 	Leaving bool
 	// Traffic is nil unless the node serves requests.
 	Traffic *Traffic
+	// Watchers is nil unless the node is a worker after release 0.5.0.
+	Watchers *Watchers
+}
+
+// Watchers says what can make a worker report a stall, apart from the requests in its [Traffic].
+type Watchers struct {
+	// Transactions is set once the worker has begun a fenced transaction.
+	Transactions bool
+	// The durations are 0 if the application has not set them.
+	ProgressDeadlineMS, LagLimitMS uint64
 }
 
 // RunningSet summarizes one changefeed's running set on a node.
@@ -78,7 +88,7 @@ type RunningSet struct {
 // ReasonBarrierStalled is the [Progress.StallReason] of a dispatcher whose sink has been applying a schema change for long.
 const ReasonBarrierStalled = "BARRIER_STALLED"
 
-// ReasonErrorsCaught is the only [Progress.StallReason] that is a mere warning: a shard catches errors or is silent, but may be working.
+// ReasonErrorsCaught is the only [Progress.StallReason] that is a mere warning: the shard counts as working.
 const ReasonErrorsCaught = "SHARD_ERRORS_CAUGHT"
 
 // Progress is the status of one dispatcher. It is soft state and is not replicated.
@@ -112,6 +122,9 @@ type Progress struct {
 	StaleSinceMS int64
 	// Cursors has those that a shard has opened, and that its start order has not listed.
 	Cursors fsm.Cursors
+	// ShardLagMS is how long a shard's work has waited, if HasShardLag is set. Unlike LagMS, it does not steer the scheduler.
+	ShardLagMS  uint64
+	HasShardLag bool
 }
 
 // Stalled reports whether something blocks the dispatcher.

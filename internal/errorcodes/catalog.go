@@ -447,9 +447,9 @@ var catalog = []section{
 		{"SHARD_STALLED", "A shard's owner reports that it cannot work.", "Remove the cause that `weir group shards` shows."},
 		{
 			"SHARD_ERRORS_CAUGHT",
-			"A handler runs, but keeps catching errors, may hang, has lost background work, or has kept a session's uncommitted writes.",
-			"Check that the right work gets done. Give a call that [hangs](shards/python.md#handlers-that-hang) a timeout. " +
-				"If errors are harmless, [mark](shards/python.md#caught-errors) successful rows or optional steps in Python.",
+			"A Python worker warns of a shard that still works: a session has left writes uncommitted, or transactions keep outlasting their " +
+				"idle timeout. Release 0.5.0 also reports errors that a handler has caught.",
+			"Do what the message says.",
 		},
 		{"SHARD_FAILING", "A shard keeps failing, and is retried every few seconds.", "Fix the error that `weir group shards` shows."},
 		{"SHARD_RESTARTING", "A shard runs, but has failed repeatedly or with most others.", "Retry transient errors inside the handler, or fix their cause."},
@@ -546,6 +546,16 @@ var catalog = []section{
 			"A shard's handler failed without making progress, and its successor has made none yet.",
 			"Read the message and the worker's log.",
 		},
+		{
+			"SHARD_LAGGING",
+			"A shard's work has waited for longer than the [limit](shards/lag.md) that its application has set.",
+			"Read the worker's log to see whether the handler fails, hangs or is too slow.",
+		},
+		{
+			"SHARD_LAG_UNKNOWN",
+			"The application's function for the [lag](shards/lag.md) has failed or hung for longer than the limit.",
+			"Fix that function, or the database that it queries.",
+		},
 		{"HANDLER_STOPPING", "A handler has lost its shard, and has not returned yet.", "Make it honor its context promptly."},
 		{"REQUEST_NOT_EXECUTED", "No owner has received a [service's](shards/services.md) request.", "Retry it, and check `weir group get`."},
 		{
@@ -593,7 +603,7 @@ var catalog = []section{
 		},
 		{
 			"SHARD_TX_FAILING",
-			"A transaction, or a query of Django, has kept failing for 30 s, and the handler has caught the errors.",
+			"A shard's transactions have kept failing for 30 s, without a commit in between.",
 			"Fix the cause of the quoted error. If that error is harmless, see [which errors count](shards/sql.md#errors).",
 		},
 		{

@@ -10,8 +10,8 @@ import (
 	"github.com/weir-project/weir/internal/errorcodes"
 )
 
-// A worker that sees its handler catch an error in each transaction cannot always tell an optional step from the work itself, and one whose
-// handler is silent cannot tell a hang from slow work. Such a shard counts as working, but its group is not ok.
+// A worker can send a warning in place of a stall, as the Python package does for a session's uncommitted writes. Such a shard counts
+// as working, but its group is not ok.
 
 func (e *Evaluator) countCatching(c *census, t fsm.Table, row fsm.Dispatcher) {
 	if p := e.reportOf(row); p.StallReason == session.ReasonErrorsCaught {

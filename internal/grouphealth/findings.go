@@ -242,7 +242,7 @@ func (e *Evaluator) stalled(c *census) Finding {
 
 func stallAdvice(reason string) string {
 	switch reason {
-	case "SHARD_TX_FAILING":
+	case "SHARD_TX_FAILING", "SHARD_LAGGING", "SHARD_LAG_UNKNOWN":
 		return errorcodes.Explain(reason, advice.Message{}).NextStep
 	case "SHARD_TX_ENDED":
 		return "Fix that write, and repeat those that were rejected. This report ends with a restart of the shard, or ten minutes after the last."

@@ -4,7 +4,6 @@ package grouphealth
 
 import (
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/weir-project/weir/dispatcher/session"
@@ -58,6 +57,11 @@ type Health struct {
 	Idle map[string]int
 	// Findings has at most one element for each reason code, however many shards are affected.
 	Findings []Finding
+	// Lag is the highest that a worker reports, or nil.
+	Lag *Lag
+	// WatchedBy and Unwatched are as in weir.v1.Group.
+	WatchedBy []string
+	Unwatched string
 }
 
 // Finding is a problem and its next step.
@@ -107,15 +111,12 @@ type Evaluator struct {
 	crashes  *crashpolicy.Assessment
 	workers  []*worker
 	workerOf map[fsm.Incarnation]*worker
-	// reportsProgress calls anyShardHasProgress at most once.
-	reportsProgress func() bool
 }
 
 // New reads the group's workers.
 func New(in Input, group fsm.Changefeed) *Evaluator {
 	e := &Evaluator{Input: in, meta: in.View.Meta(), group: group, workerOf: map[fsm.Incarnation]*worker{}}
 	e.crashes = crashpolicy.Assess(in.View, &group)
-	e.reportsProgress = sync.OnceValue(e.anyShardHasProgress)
 	e.readWorkers()
 	return e
 }
@@ -126,8 +127,9 @@ func (e *Evaluator) Evaluate() Health {
 	h := Health{
 		Shards: c.shards, Running: c.working, Workers: e.countWorkers((*worker).heard),
 		Parked: c.parked.count, Failing: c.failing.count + c.quarantined, Unowned: c.unowned.count + c.excess.count, Stalled: c.stalled.count,
-		Idle: e.idleWorkers(),
+		Idle: e.idleWorkers(), Lag: c.lag,
 	}
+	h.WatchedBy, h.Unwatched = e.watchers()
 	h.Findings = e.withRejections(slices.Concat(e.findings(&c), e.Stragglers(), e.ineligibleWorkers()))
 	switch {
 	case e.group.Status == fsm.ChangefeedIsRemoving:

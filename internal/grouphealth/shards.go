@@ -6,6 +6,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/crashpolicy"
 )
 
 const (
@@ -32,10 +33,12 @@ type census struct {
 	stall                                     session.Progress // the report of the shard that has been stalled longest
 	// These may be working at the moment.
 	isolated, restarting tally
-	failedOnce           tally // within timeoutMS, or without progress since
+	failedOnce           tally // within timeoutMS
 	struck               tally // see isStruck
 	catching             tally
-	caught               string // the report of the shard that has been catching errors longest
+	caught               string // the oldest warning
+
+	lag *Lag
 }
 
 func (c *census) isMost(t *tally) bool { return t.count > max(c.shards/2, 1) }
@@ -97,13 +100,14 @@ func (e *Evaluator) count() (c census) {
 	full := e.full()
 	for t, row := range e.View.Shards(e.group.ID) {
 		c.shards++
+		e.noteLag(&c, t, row)
 		working := e.Working(row)
 		if working {
 			c.working++
 			e.countCatching(&c, t, row)
 		}
 		crashes := e.crashes.Of(row, e.heard(row.Incarnation))
-		if e.isStruck(row, crashes) {
+		if e.isStruck(crashes) {
 			c.struck.addByCrashes(t, row, crashes.Strikes)
 		}
 		switch {
@@ -133,14 +137,17 @@ func (e *Evaluator) count() (c census) {
 	return c
 }
 
+// isStruck reports whether a shard that is not isolated has just been in crashes that are no chance, and may be about to cause the next.
+func (e *Evaluator) isStruck(crashes crashpolicy.Shard) bool {
+	return !crashes.Isolated() && crashes.Strikes >= crashpolicy.Repeated && e.meta.TimeMS-crashes.LastMS < maxCrashingMS
+}
+
 // countRestarted notes the recent errors of a shard that runs, or is about to.
 func (e *Evaluator) countRestarted(c *census, t fsm.Table, row fsm.Dispatcher) {
 	switch {
 	case row.Phase == fsm.Stopping:
-	case row.Failures > 1 && isFailing(e.View, row), e.retriesSlowly(row):
+	case row.Failures > 1 && isFailing(e.View, row):
 		c.restarting.add(t, row, failingSince(e.View, row))
-	case e.mayRepeatFailure(row):
-		c.failedOnce.add(t, row, row.FailedMS)
 	case row.Failures > 1 || e.meta.Level < fsm.Level5 || e.meta.TimeMS-row.FailedMS >= timeoutMS:
 	case row.Failures == 1 || e.mayFailAgain(row):
 		c.failedOnce.add(t, row, row.FailedMS)
@@ -247,8 +254,7 @@ func (e *Evaluator) inHandover(row fsm.Dispatcher) bool {
 	}
 }
 
-// Obstacle returns what matters more than a shard's last error: that it is isolated, or that its worker is silent. For a slow retry, it
-// returns that error, which [Failure] no longer does.
+// Obstacle returns what matters more than a shard's last error: that it is isolated, or that its worker is silent.
 func (e *Evaluator) Obstacle(t fsm.Table, row fsm.Dispatcher) (reason, detail string, found bool) {
 	switch heard := e.heard(row.Incarnation); {
 	case t.IsParked(), e.awaited(row.Incarnation):
@@ -257,9 +263,6 @@ func (e *Evaluator) Obstacle(t fsm.Table, row fsm.Dispatcher) (reason, detail st
 		return ReasonShardIsolated, "it " + e.isolationDetail(row), true
 	case row.Phase != fsm.Absent && !heard:
 		return ReasonShardUnowned, "its worker is fenced or sends no heartbeats", true
-	case e.Working(row) && e.retriesSlowly(row):
-		reason, detail = lastFailure(e.View, t, row)
-		return reason, detail, true
 	default:
 		return "", "", false
 	}

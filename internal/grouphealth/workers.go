@@ -3,6 +3,7 @@ package grouphealth
 import (
 	"time"
 
+	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/outlier"
 )
@@ -15,6 +16,9 @@ type Contact struct {
 	Silence       time.Duration
 	// Requests is the verdict on a worker that serves requests.
 	Requests outlier.Verdict
+	// HasTraffic means that the worker reports its requests. Watchers is nil if it does not say what else it watches.
+	HasTraffic bool
+	Watchers   *session.Watchers
 }
 
 // worker is a live node of the group.

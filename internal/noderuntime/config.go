@@ -60,6 +60,8 @@ type Config struct {
 	Failsafe  time.Duration
 	// Traffic, if set, is called for each heartbeat. It must not block.
 	Traffic func() *session.Traffic
+	// Watchers is like Traffic.
+	Watchers func() *session.Watchers
 
 	// Clock and Timers default to the system clock.
 	Clock  clock.Clock

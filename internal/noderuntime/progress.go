@@ -118,7 +118,8 @@ func (inc *Incarnation) progressCandidates() iter.Seq2[session.Pair, *Placement]
 // heartbeat that ended the stall may have been lost, so a shard that has ever reported one always has news. Nothing
 // acknowledges cursors, so they always count too.
 func (p *Placement) hasNews(now session.Progress) bool {
-	return now.Rows != p.sent.Rows || now.Idle != p.sent.Idle || now.StallReason != "" || p.sentStall || now.Cursors != ""
+	lagChanged := now.ShardLagMS != p.sent.ShardLagMS || now.HasShardLag != p.sent.HasShardLag
+	return lagChanged || now.Rows != p.sent.Rows || now.Idle != p.sent.Idle || now.StallReason != "" || p.sentStall || now.Cursors != ""
 }
 
 // runningSets returns the hash and the minimum position of each changefeed's running set. A placement whose runner has returned

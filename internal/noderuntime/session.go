@@ -275,6 +275,9 @@ func (inc *Incarnation) heartbeat(stream session.NodeStream) error {
 	if report := inc.node.cfg.Traffic; report != nil {
 		h.Traffic = report()
 	}
+	if report := inc.node.cfg.Watchers; report != nil {
+		h.Watchers = report()
+	}
 	if !h.GateOpen {
 		h.GateReason = s.Reason.String()
 	}

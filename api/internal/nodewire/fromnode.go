@@ -75,8 +75,22 @@ func fromHeartbeat(h *session.Heartbeat) *weirv1.Heartbeat {
 		Seq: h.Seq, GateOpen: h.GateOpen, GateReason: h.GateReason, NewestAck: h.NewestAck, OrdersTerm: h.OrdersTerm,
 		OrdersIndex: h.OrdersIndex, SetHash: h.SetHash, Dispatchers: h.Dispatchers,
 		HighestGeneration: uint64(h.HighestGeneration), Progress: mapSlice(h.Progress, FromProgress),
-		Crews: mapSlice(h.Crews, fromRunningSet), Leaving: h.Leaving, Traffic: fromTraffic(h.Traffic),
+		Crews: mapSlice(h.Crews, fromRunningSet), Leaving: h.Leaving, Traffic: fromTraffic(h.Traffic), Watchers: fromWatchers(h.Watchers),
 	}
+}
+
+func fromWatchers(w *session.Watchers) *weirv1.Watchers {
+	if w == nil {
+		return nil
+	}
+	return &weirv1.Watchers{Transactions: w.Transactions, ProgressDeadlineMs: w.ProgressDeadlineMS, LagLimitMs: w.LagLimitMS}
+}
+
+func toWatchers(w *weirv1.Watchers) *session.Watchers {
+	if w == nil {
+		return nil
+	}
+	return &session.Watchers{Transactions: w.GetTransactions(), ProgressDeadlineMS: w.GetProgressDeadlineMs(), LagLimitMS: w.GetLagLimitMs()}
 }
 
 func fromRunningSet(c session.RunningSet) *weirv1.Crew {
@@ -98,7 +112,7 @@ func toHeartbeat(h *weirv1.Heartbeat) (*session.Heartbeat, error) {
 		Seq: h.GetSeq(), GateOpen: h.GetGateOpen(), GateReason: h.GetGateReason(), NewestAck: h.GetNewestAck(),
 		OrdersTerm: h.GetOrdersTerm(), OrdersIndex: h.GetOrdersIndex(), SetHash: h.GetSetHash(),
 		Dispatchers: h.GetDispatchers(), HighestGeneration: fsm.Generation(h.GetHighestGeneration()), Progress: progress,
-		Crews: sets, Leaving: h.GetLeaving(), Traffic: toTraffic(h.GetTraffic()),
+		Crews: sets, Leaving: h.GetLeaving(), Traffic: toTraffic(h.GetTraffic()), Watchers: toWatchers(h.GetWatchers()),
 	}, err
 }
 

@@ -34,13 +34,17 @@ func ToStopped(p *weirv1.PlacementPosition) (fsm.PlacementPosition, error) {
 
 // FromProgress encodes a dispatcher's progress.
 func FromProgress(p session.Progress) *weirv1.Progress {
-	return &weirv1.Progress{
+	out := &weirv1.Progress{
 		Dispatcher: uint64(p.Dispatcher), Epoch: uint64(p.Epoch), Position: FromPosition(p.Position), LagMs: p.LagMS,
 		Rows: p.Rows, Idle: p.Idle, Copying: p.Copying, StallReason: p.StallReason, StallDetail: p.StallDetail,
 		StateAgeMs: p.StateAgeMS, SplitKey: []byte(p.SplitKey),
 		CopiedRows: p.CopiedRows, CopyTotal: p.CopyTotal, CopyEtaMs: p.CopyETAMS, SkipReason: p.SkipReason, SkipDetail: p.SkipDetail,
 		StaleSinceUnixMs: p.StaleSinceMS, Stall: FromParts(p.Stall), Cursors: string(p.Cursors),
 	}
+	if p.HasShardLag {
+		out.ShardLagMs = new(p.ShardLagMS)
+	}
+	return out
 }
 
 func toProgress(p *weirv1.Progress) (session.Progress, error) {
@@ -51,6 +55,7 @@ func toProgress(p *weirv1.Progress) (session.Progress, error) {
 		StallDetail: p.GetStallDetail(), StateAgeMS: p.GetStateAgeMs(), SplitKey: string(p.GetSplitKey()),
 		CopiedRows: p.GetCopiedRows(), CopyTotal: p.GetCopyTotal(), CopyETAMS: p.GetCopyEtaMs(), StaleSinceMS: p.GetStaleSinceUnixMs(),
 		SkipReason: p.GetSkipReason(), SkipDetail: p.GetSkipDetail(), Stall: ToParts(p.GetStall()), Cursors: fsm.Cursors(p.GetCursors()),
+		ShardLagMS: p.GetShardLagMs(), HasShardLag: p != nil && p.ShardLagMs != nil,
 	}, err
 }
 

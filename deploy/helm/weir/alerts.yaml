@@ -185,6 +185,14 @@ groups:
           summary: "Group {{ $labels.group }} needs action, because of {{ $labels.reason }}."
           runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weirgroupneedsaction
 
+      - alert: WeirGroupLagging
+        expr: max by (job, group) (weir_group_lag_seconds > weir_group_lag_limit_seconds)
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The work of group {{ $labels.group }} has waited for {{ $value | humanizeDuration }}."
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weirgrouplagging
+
       - alert: WeirGroupDegraded
         expr: max by (job, group) (weir_group_concern{reason!="GROUP_PAUSED"}) == 0
         for: 15m

@@ -34,6 +34,7 @@ func (c *groupList) Run(x *call) error {
 			g.Add(row.Name, row.Kind(), row.Health, number(uint64(row.Shards)), number(uint64(row.Running)), number(uint64(row.Workers)),
 				strings.Join(reasons, ","))
 		}
+		g.AddColumnIfUsed("LAG", func(i int) string { return rows[i].BriefLag() })
 		missing := x.missingGroups(ctx, api, all)
 		if x.asJSON() {
 			return x.json(struct {
@@ -106,6 +107,8 @@ func (x *call) printGroup(row *show.Group) error {
 		{"name", row.Name},
 		{"status", row.Status},
 		{"health", row.Health},
+		{"lag", row.DescribeLag()},
+		{"watched by", row.Watchers()},
 		{"shards", fmt.Sprintf("%d %s: %d running, %d parked", row.Shards, row.Kind(), row.Running, row.Parked)},
 		{"resize", row.Resize()},
 		{"workers", number(uint64(row.Workers))},
@@ -115,6 +118,11 @@ func (x *call) printGroup(row *show.Group) error {
 		{"protected", describeIf(row.Protected, "from removal")},
 	}...)); err != nil {
 		return err
+	}
+	if row.Unwatched != "" {
+		if err := x.printLines([]string{"", row.Unwatched}, ""); err != nil {
+			return err
+		}
 	}
 	for _, concern := range row.Concerns {
 		if concern.Command == "weir group get "+row.Name { // the user has just run it
@@ -171,6 +179,7 @@ func (c *groupShards) Run(x *call) error {
 		if slices.ContainsFunc(rows, func(row show.Shard) bool { return row.Predecessors != "" }) {
 			g.AddColumnIfUsed("COUNT", func(i int) string { return unlessZero(uint64(rows[i].Count)) })
 		}
+		g.AddColumnIfUsed("LAG", func(i int) string { return rows[i].Lag() })
 		g.AddColumnIfUsed("LOAD", func(i int) string { return unlessZero(rows[i].Load) })
 		g.AddColumnIfUsed("PROBLEM", func(i int) string { return rows[i].Problem() })
 		defer x.limitNote(more, len(rows))

@@ -42,6 +42,9 @@ func groupMetrics() []family[serverStatus] {
 			func(h *health) int { return h.Unowned }),
 		groupGauge("weir_group_stalled_shards", "Other shards whose owner reports that it cannot work.", func(h *health) int { return h.Stalled }),
 		groupGauge("weir_group_workers", "Live workers of the group that the leader hears.", func(h *health) int { return h.Workers }),
+		groupLagGauge("weir_group_lag_seconds", "Highest lag of a shard, as the application measures it. Absent if no worker reports one.",
+			func(l *grouphealth.Lag) uint64 { return l.LagMS }),
+		groupLagGauge("weir_group_lag_limit_seconds", "Lag beyond which that shard is stalled.", func(l *grouphealth.Lag) uint64 { return l.LimitMS }),
 		labeled(prometheus.GaugeValue, "weir_group_health", "1 for the group's current health state, 0 for the others.",
 			[]string{"group", "health"}, emitGroupHealth),
 		labeled(prometheus.GaugeValue, "weir_group_concern", "Present for each concern of the group: 1 if it requires action, 0 for a warning.",
@@ -57,6 +60,16 @@ func groupGauge(name, help string, read func(*grouphealth.Health) int) family[se
 	return labeled(prometheus.GaugeValue, name, help, []string{"group"}, func(s serverStatus, emit func(float64, ...string)) {
 		for group, h := range s.groups {
 			emit(float64(read(&h)), group)
+		}
+	})
+}
+
+func groupLagGauge(name, help string, readMS func(*grouphealth.Lag) uint64) family[serverStatus] {
+	return labeled(prometheus.GaugeValue, name, help, []string{"group"}, func(s serverStatus, emit func(float64, ...string)) {
+		for group, h := range s.groups {
+			if h.Lag != nil {
+				emit(float64(readMS(h.Lag))/1000, group)
+			}
 		}
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"strconv"
+	"strings"
 
 	"github.com/weir-project/weir/api/weirv1"
 )
@@ -29,8 +30,39 @@ type Group struct {
 	Resized            bool              `json:"resized,omitempty"`
 	ResizeLeft         uint32            `json:"resize_left,omitempty"`
 	AutoResize         *AutoResize       `json:"auto_resize,omitempty"`
+	Lag                *GroupLag         `json:"lag,omitempty"`
+	WatchedBy          []string          `json:"watched_by,omitempty"`
+	Unwatched          string            `json:"unwatched,omitempty"`
 	// Nodes are the workers that have not ended. They are omitted in lists.
 	Nodes []Node `json:"nodes,omitempty"`
+}
+
+// GroupLag is the highest lag among a group's shards.
+type GroupLag struct {
+	LagMS   int64  `json:"lag_ms"`
+	Shard   string `json:"shard"`
+	LimitMS int64  `json:"limit_ms"`
+}
+
+// BriefLag is the group's lag for a column, or nothing.
+func (g *Group) BriefLag() string {
+	if g.Lag == nil {
+		return ""
+	}
+	return Ago(g.Lag.LagMS)
+}
+
+// DescribeLag adds the limit to the lag, and the shard that has it.
+func (g *Group) DescribeLag() string {
+	if g.Lag == nil {
+		return ""
+	}
+	return g.BriefLag() + textIf(g.Lag.LagMS > 0, " in shard "+g.Lag.Shard) + textIf(g.Lag.LimitMS > 0, " (limit "+Ago(g.Lag.LimitMS)+")")
+}
+
+// Watchers lists what the group's health rests on.
+func (g *Group) Watchers() string {
+	return strings.ReplaceAll(strings.Join(g.WatchedBy, ", "), "_", " ")
 }
 
 // AutoResize holds the limits within which a group follows its load.
@@ -60,7 +92,10 @@ func GroupRow(g *weirv1.Group) Group {
 		Require: g.GetPlacement().GetRequire(), SpreadBy: g.GetPlacement().GetSpreadBy(), CreatedAt: g.GetCreatedAt(),
 		Shards: g.GetShards(), Running: g.GetRunning(), Parked: g.GetParked(), Workers: g.GetWorkers(), Health: g.GetHealth(),
 		MaxShardsPerWorker: g.GetMaxShardsPerWorker(), Concerns: []Concern{}, Resized: g.GetResized(), ResizeLeft: g.GetResizeLeft(),
-		Protected: g.GetProtected(),
+		Protected: g.GetProtected(), WatchedBy: g.GetWatchedBy(), Unwatched: g.GetUnwatched(),
+	}
+	if lag := g.GetLag(); lag != nil {
+		row.Lag = &GroupLag{LagMS: int64(lag.GetLagMs()), Shard: lag.GetShard(), LimitMS: int64(lag.GetLimitMs())}
 	}
 	if a := g.GetAutoResize(); a != nil {
 		row.AutoResize = &AutoResize{Min: a.GetMinCount(), Max: a.GetMaxCount(), SplitLoad: a.GetSplitLoad(), MergeLoad: a.GetMergeLoad()}
@@ -101,6 +136,8 @@ type Shard struct {
 	Count        uint32 `json:"count,omitempty"`
 	Predecessors string `json:"predecessors,omitempty"`
 	Cursors      string `json:"cursors,omitempty"`
+	// LagMS is nil unless the shard's worker reports it.
+	LagMS *uint64 `json:"lag_ms,omitempty"`
 }
 
 // ShardRow converts an API shard.
@@ -110,8 +147,16 @@ func ShardRow(s *weirv1.Shard) Shard {
 		Load: s.GetLoad(), Failures: s.GetFailures(), Parked: s.GetParked(), Reason: s.GetReason(), Detail: s.GetDetail(),
 		Working: s.GetWorking(), Error: s.GetError(), Output: s.GetOutput(), PinnedNode: s.GetPinnedNode(),
 		Since: EventTime(s.GetSinceUnixMs()), NextAttempt: EventTime(s.GetNextAttemptUnixMs()), Count: s.GetCount(),
-		Predecessors: s.GetPredecessors(), Cursors: s.GetCursors(),
+		Predecessors: s.GetPredecessors(), Cursors: s.GetCursors(), LagMS: s.LagMs,
 	}
+}
+
+// Lag is the shard's lag for a column, or nothing.
+func (s *Shard) Lag() string {
+	if s.LagMS == nil {
+		return ""
+	}
+	return Ago(int64(*s.LagMS))
 }
 
 // Problem describes why the shard is parked or failing, if it is.

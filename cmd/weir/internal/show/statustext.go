@@ -93,6 +93,10 @@ func (s *Status) groupLines(limit int) []string {
 		group := &s.Groups[i]
 		g.Add(group.Name, group.Health, fmt.Sprintf("%d of %d", group.Running, group.Shards), strconv.Itoa(int(group.Workers)))
 	}
+	g.AddColumnIfUsed("LAG", func(i int) string { return s.Groups[i].BriefLag() })
+	g.AddColumnIfUsed("WATCHED BY", func(i int) string {
+		return s.Groups[i].Watchers() + textIf(s.Groups[i].Unwatched != "", " (may miss a handler that does no work)")
+	})
 	return append(g.lines(), omitted(len(s.Groups)-limit, "weir group list")...)
 }
 

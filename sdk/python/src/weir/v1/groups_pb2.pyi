@@ -111,13 +111,14 @@ class GetOwnerResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., owner: _Optional[_Union[Owner, _Mapping]] = ...) -> None: ...
 
 class Group(_message.Message):
-    __slots__ = ["auto_resize", "concerns", "count", "created_at", "health", "id", "max_shards_per_worker", "name", "parked", "placement", "protected", "resize_left", "resized", "running", "shards", "status", "workers"]
+    __slots__ = ["auto_resize", "concerns", "count", "created_at", "health", "id", "lag", "max_shards_per_worker", "name", "parked", "placement", "protected", "resize_left", "resized", "running", "shards", "status", "unwatched", "watched_by", "workers"]
     AUTO_RESIZE_FIELD_NUMBER: _ClassVar[int]
     CONCERNS_FIELD_NUMBER: _ClassVar[int]
     COUNT_FIELD_NUMBER: _ClassVar[int]
     CREATED_AT_FIELD_NUMBER: _ClassVar[int]
     HEALTH_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
+    LAG_FIELD_NUMBER: _ClassVar[int]
     MAX_SHARDS_PER_WORKER_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     PARKED_FIELD_NUMBER: _ClassVar[int]
@@ -128,6 +129,8 @@ class Group(_message.Message):
     RUNNING_FIELD_NUMBER: _ClassVar[int]
     SHARDS_FIELD_NUMBER: _ClassVar[int]
     STATUS_FIELD_NUMBER: _ClassVar[int]
+    UNWATCHED_FIELD_NUMBER: _ClassVar[int]
+    WATCHED_BY_FIELD_NUMBER: _ClassVar[int]
     WORKERS_FIELD_NUMBER: _ClassVar[int]
     auto_resize: AutoResize
     concerns: _containers.RepeatedCompositeFieldContainer[_overview_pb2.Concern]
@@ -135,6 +138,7 @@ class Group(_message.Message):
     created_at: int
     health: str
     id: int
+    lag: GroupLag
     max_shards_per_worker: int
     name: str
     parked: int
@@ -145,8 +149,20 @@ class Group(_message.Message):
     running: int
     shards: int
     status: GroupStatus
+    unwatched: str
+    watched_by: _containers.RepeatedScalarFieldContainer[str]
     workers: int
-    def __init__(self, id: _Optional[int] = ..., name: _Optional[str] = ..., status: _Optional[_Union[GroupStatus, str]] = ..., count: _Optional[int] = ..., placement: _Optional[_Union[_changefeeds_pb2.PlacementRules, _Mapping]] = ..., created_at: _Optional[int] = ..., shards: _Optional[int] = ..., running: _Optional[int] = ..., parked: _Optional[int] = ..., workers: _Optional[int] = ..., health: _Optional[str] = ..., concerns: _Optional[_Iterable[_Union[_overview_pb2.Concern, _Mapping]]] = ..., max_shards_per_worker: _Optional[int] = ..., resized: bool = ..., resize_left: _Optional[int] = ..., auto_resize: _Optional[_Union[AutoResize, _Mapping]] = ..., protected: bool = ...) -> None: ...
+    def __init__(self, id: _Optional[int] = ..., name: _Optional[str] = ..., status: _Optional[_Union[GroupStatus, str]] = ..., count: _Optional[int] = ..., placement: _Optional[_Union[_changefeeds_pb2.PlacementRules, _Mapping]] = ..., created_at: _Optional[int] = ..., shards: _Optional[int] = ..., running: _Optional[int] = ..., parked: _Optional[int] = ..., workers: _Optional[int] = ..., health: _Optional[str] = ..., concerns: _Optional[_Iterable[_Union[_overview_pb2.Concern, _Mapping]]] = ..., max_shards_per_worker: _Optional[int] = ..., resized: bool = ..., resize_left: _Optional[int] = ..., auto_resize: _Optional[_Union[AutoResize, _Mapping]] = ..., protected: bool = ..., lag: _Optional[_Union[GroupLag, _Mapping]] = ..., watched_by: _Optional[_Iterable[str]] = ..., unwatched: _Optional[str] = ...) -> None: ...
+
+class GroupLag(_message.Message):
+    __slots__ = ["lag_ms", "limit_ms", "shard"]
+    LAG_MS_FIELD_NUMBER: _ClassVar[int]
+    LIMIT_MS_FIELD_NUMBER: _ClassVar[int]
+    SHARD_FIELD_NUMBER: _ClassVar[int]
+    lag_ms: int
+    limit_ms: int
+    shard: str
+    def __init__(self, lag_ms: _Optional[int] = ..., shard: _Optional[str] = ..., limit_ms: _Optional[int] = ...) -> None: ...
 
 class ListGroupsRequest(_message.Message):
     __slots__ = ["page_size", "page_token", "read"]
@@ -297,13 +313,14 @@ class ResumeGroupResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., unparked: _Optional[int] = ...) -> None: ...
 
 class Shard(_message.Message):
-    __slots__ = ["count", "cursors", "detail", "dispatcher", "error", "failures", "load", "name", "next_attempt_unix_ms", "node", "output", "parked", "phase", "pinned_node", "predecessors", "reason", "since_unix_ms", "token", "working"]
+    __slots__ = ["count", "cursors", "detail", "dispatcher", "error", "failures", "lag_ms", "load", "name", "next_attempt_unix_ms", "node", "output", "parked", "phase", "pinned_node", "predecessors", "reason", "since_unix_ms", "token", "working"]
     COUNT_FIELD_NUMBER: _ClassVar[int]
     CURSORS_FIELD_NUMBER: _ClassVar[int]
     DETAIL_FIELD_NUMBER: _ClassVar[int]
     DISPATCHER_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
     FAILURES_FIELD_NUMBER: _ClassVar[int]
+    LAG_MS_FIELD_NUMBER: _ClassVar[int]
     LOAD_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     NEXT_ATTEMPT_UNIX_MS_FIELD_NUMBER: _ClassVar[int]
@@ -323,6 +340,7 @@ class Shard(_message.Message):
     dispatcher: int
     error: str
     failures: int
+    lag_ms: int
     load: int
     name: str
     next_attempt_unix_ms: int
@@ -336,7 +354,7 @@ class Shard(_message.Message):
     since_unix_ms: int
     token: int
     working: bool
-    def __init__(self, name: _Optional[str] = ..., dispatcher: _Optional[int] = ..., phase: _Optional[_Union[_dispatchers_pb2.Phase, str]] = ..., node: _Optional[str] = ..., token: _Optional[int] = ..., failures: _Optional[int] = ..., parked: bool = ..., reason: _Optional[str] = ..., detail: _Optional[str] = ..., load: _Optional[int] = ..., working: bool = ..., error: _Optional[str] = ..., output: _Optional[str] = ..., since_unix_ms: _Optional[int] = ..., next_attempt_unix_ms: _Optional[int] = ..., pinned_node: _Optional[str] = ..., count: _Optional[int] = ..., predecessors: _Optional[str] = ..., cursors: _Optional[str] = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., dispatcher: _Optional[int] = ..., phase: _Optional[_Union[_dispatchers_pb2.Phase, str]] = ..., node: _Optional[str] = ..., token: _Optional[int] = ..., failures: _Optional[int] = ..., parked: bool = ..., reason: _Optional[str] = ..., detail: _Optional[str] = ..., load: _Optional[int] = ..., working: bool = ..., error: _Optional[str] = ..., output: _Optional[str] = ..., since_unix_ms: _Optional[int] = ..., next_attempt_unix_ms: _Optional[int] = ..., pinned_node: _Optional[str] = ..., count: _Optional[int] = ..., predecessors: _Optional[str] = ..., cursors: _Optional[str] = ..., lag_ms: _Optional[int] = ...) -> None: ...
 
 class UpdateGroupRequest(_message.Message):
     __slots__ = ["header", "max_shards_per_worker", "name", "placement", "protected", "update_fields"]

@@ -185,7 +185,7 @@ class GoodbyeResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ...) -> None: ...
 
 class Heartbeat(_message.Message):
-    __slots__ = ["crews", "dispatchers", "gate_open", "gate_reason", "highest_generation", "leaving", "newest_ack", "orders_index", "orders_term", "progress", "seq", "set_hash", "traffic"]
+    __slots__ = ["crews", "dispatchers", "gate_open", "gate_reason", "highest_generation", "leaving", "newest_ack", "orders_index", "orders_term", "progress", "seq", "set_hash", "traffic", "watchers"]
     CREWS_FIELD_NUMBER: _ClassVar[int]
     DISPATCHERS_FIELD_NUMBER: _ClassVar[int]
     GATE_OPEN_FIELD_NUMBER: _ClassVar[int]
@@ -199,6 +199,7 @@ class Heartbeat(_message.Message):
     SEQ_FIELD_NUMBER: _ClassVar[int]
     SET_HASH_FIELD_NUMBER: _ClassVar[int]
     TRAFFIC_FIELD_NUMBER: _ClassVar[int]
+    WATCHERS_FIELD_NUMBER: _ClassVar[int]
     crews: _containers.RepeatedCompositeFieldContainer[Crew]
     dispatchers: int
     gate_open: bool
@@ -212,7 +213,8 @@ class Heartbeat(_message.Message):
     seq: int
     set_hash: int
     traffic: Traffic
-    def __init__(self, seq: _Optional[int] = ..., gate_open: bool = ..., gate_reason: _Optional[str] = ..., newest_ack: _Optional[int] = ..., orders_term: _Optional[int] = ..., orders_index: _Optional[int] = ..., set_hash: _Optional[int] = ..., dispatchers: _Optional[int] = ..., highest_generation: _Optional[int] = ..., progress: _Optional[_Iterable[_Union[_dispatchers_pb2.Progress, _Mapping]]] = ..., crews: _Optional[_Iterable[_Union[Crew, _Mapping]]] = ..., leaving: bool = ..., traffic: _Optional[_Union[Traffic, _Mapping]] = ...) -> None: ...
+    watchers: Watchers
+    def __init__(self, seq: _Optional[int] = ..., gate_open: bool = ..., gate_reason: _Optional[str] = ..., newest_ack: _Optional[int] = ..., orders_term: _Optional[int] = ..., orders_index: _Optional[int] = ..., set_hash: _Optional[int] = ..., dispatchers: _Optional[int] = ..., highest_generation: _Optional[int] = ..., progress: _Optional[_Iterable[_Union[_dispatchers_pb2.Progress, _Mapping]]] = ..., crews: _Optional[_Iterable[_Union[Crew, _Mapping]]] = ..., leaving: bool = ..., traffic: _Optional[_Union[Traffic, _Mapping]] = ..., watchers: _Optional[_Union[Watchers, _Mapping]] = ...) -> None: ...
 
 class Hello(_message.Message):
     __slots__ = ["capabilities", "cluster", "incarnation", "node", "protocol", "sink_schemes", "source_schemes", "version"]
@@ -510,6 +512,16 @@ class Unreached(_message.Message):
     detail: str
     node: str
     def __init__(self, node: _Optional[str] = ..., address: _Optional[str] = ..., detail: _Optional[str] = ...) -> None: ...
+
+class Watchers(_message.Message):
+    __slots__ = ["lag_limit_ms", "progress_deadline_ms", "transactions"]
+    LAG_LIMIT_MS_FIELD_NUMBER: _ClassVar[int]
+    PROGRESS_DEADLINE_MS_FIELD_NUMBER: _ClassVar[int]
+    TRANSACTIONS_FIELD_NUMBER: _ClassVar[int]
+    lag_limit_ms: int
+    progress_deadline_ms: int
+    transactions: bool
+    def __init__(self, transactions: bool = ..., progress_deadline_ms: _Optional[int] = ..., lag_limit_ms: _Optional[int] = ...) -> None: ...
 
 class Work(_message.Message):
     __slots__ = ["changefeed", "changefeed_id", "cursors", "group", "origin", "predecessors", "run", "schema", "shard", "shard_count", "sink", "sink_fenced", "sink_max_write_ms", "source", "source_id", "span", "start", "sync_point_after", "sync_point_every", "table", "table_id", "trigger"]

@@ -119,6 +119,12 @@ function shards(group) {
         },
         { label: "State", order: (shard) => urgency(shardState(shard)), cell: (shard) => badge(...shardState(shard)) },
         { label: "Worker", order: ({ node }) => node, cell: ({ node }) => ownerLink(node) },
+        {
+          label: "Lag",
+          numeric: true,
+          order: ({ lagMs }) => Number(lagMs ?? -1),
+          cell: ({ lagMs }) => (lagMs ? duration(lagMs) : "–"),
+        },
         { label: "Load", numeric: true, order: ({ load }) => Number(load), cell: ({ load }) => count(load) },
         { label: "Failures", numeric: true, order: ({ failures }) => failures, cell: ({ failures }) => count(failures) },
         { label: "Token", numeric: true, cell: ({ token }) => nonzero(token) ?? "–" },
@@ -126,6 +132,27 @@ function shards(group) {
     }),
   );
   return section("Shards", content);
+}
+
+/**
+ * Shows the lag if the workers measure it, and what the group's health rests on.
+ * @param {api.Group} group
+ * @param {ReturnType<typeof currentRange>} range
+ */
+function watchers({ name, lag, watchedBy, unwatched }, range) {
+  /** @type {Metric} */
+  const metric = { title: "Lag", column: "lagSeconds", unit: "seconds", threshold: Number(lag?.limitMs ?? 0) / 1000 };
+  const detail = lag && `in shard ${lag.shard}, limit ${duration(lag.limitMs)}`;
+  const names = watchedBy.map((watcher) => watcher.replaceAll("_", " ")).join(", ");
+  return h(
+    "div",
+    { key: "watchers" },
+    (lag || watchedBy.includes("lag")) && [
+      tiles([{ label: "Lag", value: lag ? duration(lag.lagMs) : "unknown", detail }]),
+      charts(name, range, [metric]),
+    ],
+    names && note(`Watched by: ${names}. ${unwatched}`),
+  );
 }
 
 /** @param {api.Group} group */
@@ -139,6 +166,7 @@ function content(group) {
   ]);
   return [
     concernCards(group.concerns),
+    watchers(group, range),
     workers(group),
     group.shards > 0 &&
       section(

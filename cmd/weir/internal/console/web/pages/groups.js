@@ -6,7 +6,7 @@
 
 import { groupList, leaderless } from "../data/cluster.js";
 import { h } from "../lib/dom.js";
-import { count } from "../lib/format.js";
+import { count, duration } from "../lib/format.js";
 import { groupLink } from "../ui/links.js";
 import { listing, urgency } from "../ui/listing.js";
 import { withTrend } from "../ui/sparkline.js";
@@ -23,6 +23,12 @@ export const groupShape = {
   columns: [
     { label: "Group", wide: true, order: ({ name }) => name, cell: ({ name }) => groupLink(name) },
     { label: "Health", order: (row) => urgency(groupState(row)), cell: (row) => badge(...groupState(row)) },
+    {
+      label: "Lag",
+      numeric: true,
+      order: ({ lag }) => Number(lag?.lagMs ?? -1),
+      cell: (row, shown) => (row.lag ? withTrend(duration(row.lag.lagMs), row, shown, "lagSeconds", 5) : "–"),
+    },
     {
       label: "Running shards",
       numeric: true,

@@ -62,8 +62,8 @@ func (s scene) report(n fsm.Node, r fsm.PlacementReport) {
 	s.apply(&fsm.ReportPlacements{Node: n.Name, Incarnation: n.Incarnation, Reports: []fsm.PlacementReport{r}})
 }
 
-func (s scene) exit(n fsm.Node, culprit string) {
-	s.apply(&fsm.ReportExit{Node: n.Name, BootID: n.BootID, Exit: fsm.Exit{Incarnation: n.Incarnation}, Shard: culprit})
+func (s scene) exit(n fsm.Node) {
+	s.apply(&fsm.ReportExit{Node: n.Name, BootID: n.BootID, Exit: fsm.Exit{Incarnation: n.Incarnation}})
 }
 
 func (s scene) health(p session.Progress) Health {
@@ -79,36 +79,10 @@ func (s scene) health(p session.Progress) Health {
 	return New(Input{View: s.View(), Progress: progress}, group).Evaluate()
 }
 
-func TestASlowRetryIsAConcernUntilItMakesProgressOrOutlastsTheLastRun(t *testing.T) {
-	for end, needed := range map[string]int{"HANDLER_FAILED": 2, "HANDLER_STUCK": 1, "named crash": 1, "crash": 3} {
-		s := newScene(t)
-		n := s.start()
-		s.pass(70)
-		for range needed {
-			require.Equal(t, OK, s.health(session.Progress{}).State, end)
-			switch end {
-			case "named crash":
-				s.exit(n, "0")
-			case "crash":
-				s.exit(n, "")
-			default:
-				s.report(n, fsm.PlacementReport{What: fsm.ReportStopped, Reason: end})
-			}
-			n = s.start()
-			s.pass(70)
-		}
-		require.Equal(t, Degraded, s.health(session.Progress{}).State, end)
-		require.Equal(t, OK, s.health(session.Progress{Idle: true}).State, end)
-		require.Equal(t, OK, s.health(session.Progress{Rows: 1}).State, end)
-		s.pass(230)
-		require.Equal(t, OK, s.health(session.Progress{}).State, end)
-	}
-}
-
 func TestTheAdviceTurnsToTheReleaseIfCrashesGoOnAfterAnIsolation(t *testing.T) {
 	s := newScene(t)
 	for range 3 {
-		s.exit(s.start(), "")
+		s.exit(s.start())
 		s.pass(1)
 	}
 	next := s.register()
@@ -116,11 +90,11 @@ func TestTheAdviceTurnsToTheReleaseIfCrashesGoOnAfterAnIsolation(t *testing.T) {
 	advice := fmt.Sprint(s.health(session.Progress{}).Findings)
 	require.Contains(t, advice, "weir group resume g 0")
 	require.NotRegexp(t, "release|deploy", advice)
-	s.exit(next, "")
+	s.exit(next)
 	require.Regexp(t, "roll it back.*rule out a bad release", fmt.Sprint(s.health(session.Progress{}).Findings))
 	for range 60 {
 		s.pass(1)
-		s.exit(s.register(), "")
+		s.exit(s.register())
 		findings := s.health(session.Progress{}).Findings
 		crashing, last := findings[0], findings[len(findings)-1]
 		require.Equal(t, ReasonWorkersCrashing, crashing.Reason)
@@ -128,53 +102,12 @@ func TestTheAdviceTurnsToTheReleaseIfCrashesGoOnAfterAnIsolation(t *testing.T) {
 	}
 }
 
-func TestASilentRetryIsAConcernSoonerIfAnotherShardReportsProgress(t *testing.T) {
-	for _, crashes := range []bool{false, true} {
-		s := newSceneOf(t, 2)
-		peer := scene{s.State, t, 2}
-		peer.start()
-		if crashes {
-			s.exit(s.start(), "")
-		}
-		n := s.start()
-		s.pass(70)
-		if crashes {
-			s.exit(n, "")
-		} else {
-			s.report(n, fsm.PlacementReport{What: fsm.ReportStopped, Reason: "HANDLER_FAILED"})
-		}
-		s.start()
-		s.pass(10)
-		require.Equal(t, OK, peer.health(session.Progress{Idle: true}).State)
-		s.pass(10)
-		require.Equal(t, Degraded, peer.health(session.Progress{Idle: true}).State)
-		require.Equal(t, OK, peer.health(session.Progress{}).State)
-	}
-}
-
-func TestASlowFailureOfMostShardsIsAConcernThroughoutTheirRetry(t *testing.T) {
-	s := newSceneOf(t, 2)
-	peer := scene{s.State, t, 2}
-	workers := map[scene]fsm.Node{s: s.start(), peer: peer.start()}
-	s.pass(70)
-	for shard, n := range workers {
-		shard.report(n, fsm.PlacementReport{What: fsm.ReportStopped, Reason: "HANDLER_FAILED"})
-		shard.start()
-	}
-	for range 70 {
-		s.pass(1)
-		require.Equal(t, Degraded, s.health(session.Progress{}).State)
-	}
-	s.pass(70)
-	require.Equal(t, OK, s.health(session.Progress{}).State)
-}
-
 func TestASlowShardIsNotBlamedWhileTheCrashLoopLasts(t *testing.T) {
 	s := newScene(t)
 	for range 6 {
 		n := s.start()
 		s.pass(10)
-		s.exit(n, "")
+		s.exit(n)
 	}
 	s.register()
 	require.Regexp(t, "roll it back. Otherwise an isolated shard.*SHARD_ISOLATED", fmt.Sprint(s.health(session.Progress{}).Findings))
@@ -188,7 +121,7 @@ func TestShardsThatAlwaysCrashTogetherNeedAnotherWorker(t *testing.T) {
 		s.apply(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: 2, To: n.Name})
 		scene{s.State, t, 2}.report(n, fsm.PlacementReport{What: fsm.ReportRunning})
 		s.pass(10)
-		s.exit(n, "")
+		s.exit(n)
 	}
 	require.Contains(t, fmt.Sprint(s.health(session.Progress{}).Findings), "so add a worker")
 }

@@ -1,0 +1,83 @@
+package grouphealth
+
+import (
+	"slices"
+
+	"github.com/weir-project/weir/fsm"
+)
+
+// Weir cannot know what a handler means to do, so "ok" only says that nothing which watches the group has found a problem. This file
+// tells the user what that is.
+
+// The values of weir.v1.Group.watched_by.
+const (
+	byLease        = "lease"
+	byTransactions = "transactions"
+	byRequests     = "requests"
+	byDeadline     = "progress_deadline"
+	byLag          = "lag"
+)
+
+// Lag is how long a shard's work has waited, and the limit that its worker has set.
+type Lag struct {
+	Shard          string
+	LagMS, LimitMS uint64
+}
+
+// noteLag keeps the highest lag. That of a silent worker is left out, because it has stopped growing while the real one has not.
+func (e *Evaluator) noteLag(c *census, t fsm.Table, row fsm.Dispatcher) {
+	p, w := e.reportOf(row), e.workerOf[row.Incarnation]
+	if !p.HasShardLag || !w.heard() || (c.lag != nil && p.ShardLagMS <= c.lag.LagMS) {
+		return
+	}
+	c.lag = &Lag{Shard: t.Name, LagMS: p.ShardLagMS}
+	if w.Watchers != nil {
+		c.lag.LimitMS = w.Watchers.LagLimitMS
+	}
+}
+
+// watchers returns what watches all of the group's shards, and a sentence if that would miss a handler that does no work. Standbys
+// are left out, because they have had no occasion to use a database.
+func (e *Evaluator) watchers() (watchedBy []string, unwatched string) {
+	owners := slices.DeleteFunc(slices.Clone(e.workers), func(w *worker) bool {
+		return !w.heard() || e.View.Load(w.Incarnation).Placements == 0
+	})
+	if e.Progress == nil || len(owners) == 0 {
+		return nil, ""
+	}
+	watchedBy = owners[0].watchedBy()
+	for _, w := range owners[1:] {
+		own := w.watchedBy()
+		watchedBy = slices.DeleteFunc(watchedBy, func(name string) bool { return !slices.Contains(own, name) })
+	}
+	switch {
+	case slices.ContainsFunc(owners, (*worker).missesIdleHandlers):
+		unwatched = "Nothing would notice a handler that does no work; set a lag or a progress deadline, or a health check in weir run."
+	case slices.ContainsFunc(owners, func(w *worker) bool { return w.Watchers == nil && !w.HasTraffic }):
+		unwatched = "Some workers do not say whether they would notice a handler that does no work; upgrade their library."
+	}
+	return watchedBy, unwatched
+}
+
+func (w *worker) watchedBy() []string {
+	names := []string{byLease}
+	if w.Watchers != nil && w.Watchers.Transactions {
+		names = append(names, byTransactions)
+	}
+	if w.HasTraffic {
+		names = append(names, byRequests)
+	}
+	if w.Watchers != nil && w.Watchers.ProgressDeadlineMS > 0 {
+		names = append(names, byDeadline)
+	}
+	if w.Watchers != nil && w.Watchers.LagLimitMS > 0 {
+		names = append(names, byLag)
+	}
+	return names
+}
+
+// missesIdleHandlers reports whether the worker is known to watch nothing but its lease and its transactions. Those show only errors,
+// and a handler can do nothing without any.
+func (w *worker) missesIdleHandlers() bool {
+	return w.Watchers != nil && !w.HasTraffic && w.Watchers.ProgressDeadlineMS == 0 && w.Watchers.LagLimitMS == 0
+}
