@@ -79,6 +79,8 @@ type Config struct {
 	// ProgressDeadline is how long a handler may run without calling [Shard.Progress], from its start on. A handler that misses it is
 	// reported as stalled and canceled, and its shard is started again. The default is no deadline.
 	ProgressDeadline time.Duration
+	// Lag reports a shard whose work waits for too long, whatever the cause. Set it in every worker that polls.
+	Lag Lag
 
 	// WarmUp loads a shard's state, which the handler gets from [Shard.Warmed]. In a planned move it is called while the previous owner
 	// still works, and a failure cancels the move. It has no token, so it must not write, and the handler must catch up with later writes.
@@ -146,7 +148,7 @@ func (c Config) Validate() error {
 	case c.StopGrace < 0 || c.MaxWrite < 0 || c.ProgressDeadline < 0:
 		return errors.New("the stop grace, the progress deadline and the maximum write time must not be negative")
 	}
-	return cmp.Or(c.timing().CheckWriteTime(c.MaxWrite), c.Failsafe.checkLimit())
+	return cmp.Or(c.timing().CheckWriteTime(c.MaxWrite), c.Failsafe.checkLimit(), c.Lag.check())
 }
 
 // timing sends ten heartbeats in the usable part of a long lease. That still leaves nine tenths of it to outlast an outage.

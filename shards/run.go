@@ -89,6 +89,9 @@ func work(ctx context.Context, config Config, api *connection, proof *exitProof,
 	}
 	var watching sync.WaitGroup
 	watching.Go(func() { group.watch(ctx, w) })
+	if w.Lag != nil {
+		watching.Go(func() { w.WatchLag(ctx) })
+	}
 	if config.WarmUp != nil {
 		watching.Go(func() {
 			<-asked.Done()
@@ -131,7 +134,7 @@ func newWorker(ctx context.Context, dialer *groupDialer, handler Handler) (*work
 			}
 		},
 	}
-	w.ReportsReady, w.ForbidDDL, w.Store = config.ReportsReady, config.ForbidDDL, config.Failsafe.store()
+	w.ReportsReady, w.ForbidDDL, w.Store, w.Lag = config.ReportsReady, config.ForbidDDL, config.Failsafe.store(), config.Lag.forWorker()
 	var warmUpTimeout time.Duration
 	if config.WarmUp != nil {
 		warmUpTimeout = config.WarmUpTimeout
@@ -139,7 +142,7 @@ func newWorker(ctx context.Context, dialer *groupDialer, handler Handler) (*work
 			if err := config.checkCount(work.ShardCount); err != nil {
 				return nil, err
 			}
-			return config.WarmUp(ctx, Assignment{Name: work.Shard, Count: int(work.ShardCount), predecessors: work.Predecessors})
+			return config.WarmUp(ctx, assignmentOf(work))
 		}
 	}
 	if w.Abort == nil {
@@ -155,6 +158,7 @@ func newWorker(ctx context.Context, dialer *groupDialer, handler Handler) (*work
 		Resizable: config.Resizable, Receipts: config.Receipts, Lock: exitproof.Identity{BootID: dialer.proof.bootID},
 		Dialer: dialer, Timing: timing, MinHeartbeat: timing.Heartbeat, MaxHeartbeat: config.maxHeartbeat(), WaitForName: waitForName,
 		Callee: "handler", Logger: config.Logger, Clock: config.Clock, Failsafe: config.Failsafe.Limit, Traffic: trafficReports(config.Traffic, w.Name),
+		Watchers:    w.Watchers,
 		NewWorkload: func(inc *noderuntime.Incarnation) noderuntime.Workload { return w.Workload(ctx, inc) },
 		Limits: noderuntime.Limits{
 			StopGrace: promptStop, StopDeadline: config.StopGrace + fence.EffectWait(config.MaxWrite, clock.Monotonic),

@@ -18,13 +18,17 @@ type Handler func(ctx context.Context, s *Shard) error
 // Shard is the ownership of one shard, for one call of a [Handler]. Its methods are safe for concurrent use.
 type Shard worker.Shard
 
-// Assignment names a shard that a worker is about to own; see Config.WarmUp.
+// Assignment names a shard and its keys, without the token that a write needs; see Config.WarmUp and [Lag].
 type Assignment struct {
 	// Name and Count are as for a [Shard].
 	Name  string
 	Count int
 
 	predecessors fsm.Predecessors
+}
+
+func assignmentOf(work *fsm.Work) Assignment {
+	return Assignment{Name: work.Shard, Count: int(work.ShardCount), predecessors: work.Predecessors}
 }
 
 // Keys is as for a [Shard].

@@ -55,7 +55,10 @@ type binding struct {
 
 func bindingOf(db *sql.DB, shard *worker.Shard) binding {
 	type key struct{ db *sql.DB }
-	b, _ := loadOrCreate(shard.Claims(), key{db}, func() binding { return binding{claim: claimOf(db, shard), database: databaseOf(db)} })
+	b, _ := loadOrCreate(shard.Claims(), key{db}, func() binding {
+		shard.Worker().NoteTransactions()
+		return binding{claim: claimOf(db, shard), database: databaseOf(db)}
+	})
 	return b
 }
 
@@ -69,17 +72,16 @@ func (c *call) run(ctx context.Context, work func() error) error {
 	defer c.shard.ClearStall(c.supervisor) // only after the outage has taken over, so that the stall has no gap
 	began, futile := c.supervisor.since, ctx.Err() != nil
 	progress := c.shard.ReportedProgress()
-	var called, declined, mayBeIdle atomic.Bool // work may outlast this function
+	var called, declined atomic.Bool // work may outlast this function
 	err := c.supervisor.run(&c.claim.runners, func() error {
 		defer func() { called.Store(c.last.called) }()
 		err := work()
 		declined.Store(err != nil && c.declined(err))
-		mayBeIdle.Store(declined.Load() && (errors.Is(err, sql.ErrNoRows) || c.link.dialect().IsDuplicate(err)))
 		return err
 	})
 	p, panicked := err.(*panicError) //nolint:errorlint // only the supervisor returns one, unwrapped
-	if called.Load() && (err == nil || panicked || !inRequest(ctx)) {
-		c.claim.streaks.record(c.shard, outcome{began: began, progress: progress, err: err, mayBeIdle: mayBeIdle.Load()})
+	if called.Load() && err != nil && (panicked || !inRequest(ctx)) {
+		c.claim.streak.extend(elapsedAt(c.shard, began), progress, err)
 	}
 	if panicked {
 		panic(p.value)
@@ -183,7 +185,8 @@ func (c *call) guarded(guard sqlfence.Guard, t transaction) error {
 			return err
 		}
 		c.claim.outage.end()
-		c.shard.NoteCommit()
+		c.claim.streak.end()
+		c.shard.NoteProgress()
 		return nil
 	})
 }

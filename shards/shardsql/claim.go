@@ -38,7 +38,7 @@ type claim struct {
 	owner atomic.Pointer[sqlfence.Owner] // nil until the claim is complete
 
 	outage  outage
-	streaks streaks
+	streak  streak
 	runners runners
 }
 
@@ -46,7 +46,7 @@ func claimOf(db *sql.DB, shard *worker.Shard) *claim {
 	c, _ := loadOrCreate(shard.Claims(), db, func() *claim {
 		return &claim{
 			shard: shard, began: shard.Worker().Node.Elapsed(), lock: make(semaphore, 1),
-			outage: outage{expiringStall: expiringStall{shard: shard}}, streaks: streaks{bySite: map[callSite]*streak{}},
+			outage: outage{expiringStall: expiringStall{shard: shard}}, streak: streak{expiringStall: expiringStall{shard: shard}},
 			runners: runners{jobs: make(chan func()), ended: shard.Lasting().Done()},
 		}
 	})

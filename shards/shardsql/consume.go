@@ -33,7 +33,7 @@ func (p *Pool[T]) Consume(ctx context.Context, s *shards.Shard, name string, fn 
 		return fmt.Errorf("%w: %q cannot name a cursor; use 1 to 64 letters, digits, dots, hyphens or underscores", errCursorMisused, name)
 	}
 	c := consumer[T]{pool: p, shard: s, name: name, fn: fn, options: options}
-	return repeat(ctx, s, name, options, c.step)
+	return repeat(ctx, s, options, c.step)
 }
 
 // consumer is the state of one call of Consume.

@@ -195,7 +195,6 @@ func TestEachDriversErrorsThatNeedARepairAreRecognized(t *testing.T) {
 			_, err := db.Exec(statement)
 			require.Error(t, err)
 			require.Equal(t, want, dialect.NeedsRepair(err), err)
-			require.Equal(t, !want, dialect.IsDuplicate(err), err)
 		}
 	})
 }

@@ -4,9 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"runtime"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -15,7 +13,9 @@ import (
 	"github.com/weir-project/weir/shards/internal/worker"
 )
 
-// A supervisor sees only one call. A handler that logs its errors and calls again would thus do no work, and never be reported as stalled.
+// A supervisor sees only one call, but a handler may log its errors and call again. Two series of failed calls are therefore reported as
+// stalls, for each shard and database: an outage, in which the database fails the calls, and a streak, in which the application's
+// function does. A commit ends both. Each report also expires, because a handler that stops calling may have nothing to do.
 
 const (
 	// outageMemory ends an outage after which the handler makes no more calls. Such a handler may simply have nothing to do.
@@ -23,8 +23,6 @@ const (
 
 	// An application also rolls back on purpose, so its function must fail this often, and for this long, before health says so.
 	streakLength, streakAfter = 5, 30 * time.Second
-	// With commits in between, the failures may be the retries of one bad row, which rarely reach either of these limits.
-	sparseLength, sparseAfter = 12, 5 * time.Minute
 	// A report lasts for several times the pause before the latest failure, which covers a handler's own backoff.
 	pausesCovered, maxOverdue = 3, 10 * time.Minute
 )
@@ -66,78 +64,40 @@ func (o *outage) extend(began time.Duration, err error) {
 	}
 }
 
-// streaks tracks a shard's consecutive calls whose function has run without a commit, whatever the error. Each call site counts by itself,
-// because a handler that can read its next batch may still be unable to write it.
-type streaks struct {
-	mu     sync.Mutex
-	bySite map[callSite]*streak
-	open   atomic.Int64 // while no site has a streak, a commit need not read the stack
-}
-
-// callSite has enough frames to reach beyond this package, and beyond a helper through which an application makes all its calls.
-type callSite [6]uintptr
-
-// outcome is how a call has ended whose function has run.
-type outcome struct {
-	began    time.Time
-	progress uint64 // what the handler had reported before the call
-	err      error
-	// mayBeIdle means that the function has found no row, or that its work was done already.
-	mayBeIdle bool
-}
-
 // inRequest reports whether a call serves a client, who may have caused its error and is told of it.
 func inRequest(ctx context.Context) bool {
 	return ctx.Value(worker.RequestKey{}) != nil || ctx.Value(http.ServerContextKey) != nil || grpc.ServerTransportStreamFromContext(ctx) != nil
 }
 
-// record must be called by call.run itself, on the application's goroutine.
-func (s *streaks) record(shard *worker.Shard, o outcome) {
-	if o.err == nil && s.open.Load() == 0 {
-		return
-	}
-	var site callSite
-	runtime.Callers(3, site[:]) // skips Callers, record and run
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	// Progress between two calls means an idle shard, if the error allows that. Progress during a call was rolled back, and does not count.
-	if last := s.bySite[site]; last != nil && (o.err == nil || (o.mayBeIdle && o.progress > last.progress)) {
-		last.end()
-		delete(s.bySite, site)
-	}
-	if o.err == nil {
-		for _, other := range s.bySite {
-			other.hasGaps = true
-		}
-	} else {
-		if s.bySite[site] == nil {
-			s.bySite[site] = &streak{expiringStall: expiringStall{shard: shard}, since: elapsedAt(shard, o.began)}
-		}
-		s.bySite[site].extend(o.err)
-	}
-	s.open.Store(int64(len(s.bySite)))
-}
-
-// streak counts the failures at one site. The count outlasts the report, so that a job that runs only now and then is reported too.
+// streak counts a shard's consecutive calls whose function has run without a commit, whatever the error. The count outlasts the
+// report, so that a job that runs only now and then is reported too.
 type streak struct {
 	expiringStall
 
 	count       int
 	since, last time.Duration
 	progress    uint64 // what the handler had reported by the last failure
-	hasGaps     bool   // another site has committed since the first failure; streaks.mu guards it
 }
 
-func (s *streak) extend(err error) {
+func (s *streak) end() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.count = 0
+	s.withdraw()
+}
+
+// extend records a failed call. progress is what the handler had reported before that call. A report between two calls says that the
+// handler works, whereas one during a call is about work that was rolled back.
+func (s *streak) extend(began time.Duration, progress uint64, err error) {
 	now := s.shard.Worker().Node.Elapsed()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.count++
-	after := streakAfter
-	if s.hasGaps && s.count < sparseLength {
-		after = sparseAfter
+	if s.count == 0 || progress > s.progress {
+		s.count, s.since = 0, began
+		s.withdraw()
 	}
-	if s.count >= streakLength && now-s.since >= after {
+	s.count++
+	if s.count >= streakLength && now-s.since >= streakAfter {
 		s.keepUntil(overdueAt(now, s.last))
 		s.report("SHARD_TX_FAILING", fmt.Sprintf("a transaction has failed %d times in a row, most recently with this error: %v", s.count, err), s.since)
 	}
@@ -168,12 +128,6 @@ func (s *expiringStall) keepUntil(until time.Duration) {
 		s.expiring = true
 		go s.expire()
 	}
-}
-
-func (s *expiringStall) end() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.withdraw()
 }
 
 func (s *expiringStall) withdraw() {

@@ -38,7 +38,7 @@ func (p *Pool[T]) Do(ctx context.Context, s *shards.Shard, fn func(context.Conte
 
 // Poll is the function [Poll] for the pool's transactions.
 func (p *Pool[T]) Poll(ctx context.Context, s *shards.Shard, fn func(context.Context, T) (int, error), options ...Option) error {
-	return repeat(ctx, s, definitionOf(fn), options, func(ctx context.Context) (bool, error) {
+	return repeat(ctx, s, options, func(ctx context.Context) (bool, error) {
 		var items int
 		err := p.Do(ctx, s, func(ctx context.Context, tx T) (err error) {
 			items, err = fn(ctx, tx)

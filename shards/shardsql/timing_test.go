@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"fmt"
 	"net"
 	"net/http"
 	"runtime"
@@ -56,8 +55,6 @@ type scene struct {
 	pool    *Pool[fakeTx]
 	tx      fakeTx
 	down    atomic.Bool // the database refuses connections
-
-	onHandler chan func() // runs one function on the handler's own goroutine
 }
 
 // inHandler runs the test with the context of a handler, which returns when the test does.
@@ -69,16 +66,10 @@ func inHandlerWith(t *testing.T, config shards.Config, test func(context.Context
 	config.Group, config.Count, config.Abort = "g", 1, func(error) {}
 	synctest.Test(t, func(t *testing.T) {
 		s := &scene{cluster: shardstest.New(t)}
-		s.onHandler = make(chan func())
 		started := make(chan context.Context, 1)
 		s.worker = s.cluster.Start(config, func(ctx context.Context, shard *shards.Shard) error {
 			s.shard = shard
 			started <- ctx
-			select {
-			case f := <-s.onHandler:
-				f()
-			case <-t.Context().Done():
-			}
 			<-t.Context().Done()
 			<-ctx.Done()
 			return nil
@@ -313,7 +304,7 @@ func TestErrorsThatNeedARepairShowInHealth(t *testing.T) {
 
 func TestAFunctionThatKeepsFailingShowsInHealth(t *testing.T) {
 	const failing = `^stalled SHARD_TX_FAILING .*failed \d+ times .*bad event`
-	// Each letter is a call at one site, which fails, finds no row, panics or commits. A capital one serves a request.
+	// Each letter is a call that fails, panics or commits. A capital one serves a request.
 	for name, c := range map[string]struct {
 		calls, between string
 		every, rest    time.Duration
@@ -327,15 +318,10 @@ func TestAFunctionThatKeepsFailingShowsInHealth(t *testing.T) {
 		"a repair":           {"ffpppc", "", 10 * time.Second, 0, "^ok"},
 		"no further call":    {"fffff", "", 10 * time.Second, time.Minute, "^ok"},
 		"commits in between": {"fffcfff", "", 10 * time.Second, 0, "^ok"},
-		"commits elsewhere":  {"ffffffffffff", "commit", 3 * time.Second, 0, failing},
-		"one bad row":        {"fffffffffff", "commit", 10 * time.Second, 0, "^ok"},
-		"a slow second job":  {"fffff", "commit", 75 * time.Second, 0, failing},
-		"a missing row":      {"nnnnn", "", 10 * time.Second, 0, failing},
-		"an idle shard":      {"nnnnn", "progress", 10 * time.Second, 0, "^ok"},
-		"untrue progress":    {"fffff", "progress", 10 * time.Second, 0, failing},
-		"other work":         {"fffff", "load", 10 * time.Second, 0, failing},
+		"reported progress":  {"fffff", "progress", 10 * time.Second, 0, "^ok"},
+		"other work":         {"fffff", "load", 10 * time.Second, 0, "^ok"},
 		"rejected requests":  {"FFFFF", "", 10 * time.Second, 0, "^ok"},
-		"broken requests":    {"PPPPP", "load", 10 * time.Second, 0, failing},
+		"broken requests":    {"PPPPP", "", 10 * time.Second, 0, failing},
 	} {
 		inHandler(t, func(ctx context.Context, t *testing.T, s *scene) {
 			do := func(call rune) {
@@ -349,8 +335,6 @@ func TestAFunctionThatKeepsFailingShowsInHealth(t *testing.T) {
 					case 'f':
 						s.shard.AddLoad(1)
 						return errors.New("bad event")
-					case 'n':
-						return fmt.Errorf("bad event: %w", sql.ErrNoRows)
 					case 'p':
 						panic("bad event")
 					}
@@ -360,8 +344,6 @@ func TestAFunctionThatKeepsFailingShowsInHealth(t *testing.T) {
 			for _, call := range c.calls {
 				do(call)
 				switch c.between {
-				case "commit":
-					do('c')
 				case "progress":
 					s.shard.Progress()
 				case "load":
@@ -397,39 +379,30 @@ func TestPollReportsAnOutageAndResumesAfterIt(t *testing.T) {
 	})
 }
 
-func TestAFailedPollShowsInHealthUntilItIsStartedAgain(t *testing.T) {
+func TestAFailedPollShowsInHealthUntilTheNextProgress(t *testing.T) {
 	inHandler(t, func(ctx context.Context, t *testing.T, s *scene) {
 		expect := func(after time.Duration, health string) {
 			t.Helper()
 			time.Sleep(after)
 			require.Regexp(t, health, s.health(t))
 		}
-		poll := func(err error) {
-			_ = s.pool.Poll(ctx, s.shard, func(context.Context, fakeTx) (int, error) { return 0, err })
+		fail := func() {
+			require.Error(t, s.pool.Poll(ctx, s.shard, func(context.Context, fakeTx) (int, error) { return 0, errors.New("bad event") }))
 		}
-		fail := func() { poll(errors.New("bad event")) }
-		commit := func() {
-			require.NoError(t, s.pool.Do(ctx, s.shard, func(context.Context, fakeTx) error { return nil }))
-		}
-
-		s.onHandler <- fail
+		fail()
 		expect(25*time.Second, "^ok")
 		expect(10*time.Second, "^stalled HANDLER_STUCK .*bad event")
-		commit()
+		require.NoError(t, s.pool.Do(ctx, s.shard, func(context.Context, fakeTx) error { return nil }))
 		expect(5*time.Second, "^ok")
 
-		go fail()
-		expect(35*time.Second, "^stalled HANDLER_STUCK")
-		commit()
-		expect(5*time.Second, "^degraded")
-		s.down.Store(true)
-		go func() { _ = s.pool.Do(ctx, s.shard, func(context.Context, fakeTx) error { return nil }) }()
-		expect(5*time.Second, "^stalled SHARD_DATABASE_WAIT")
-		s.down.Store(false)
-		go func() { _ = s.pool.Poll(ctx, s.shard, func(context.Context, fakeTx) (int, error) { return 0, nil }) }()
-		expect(5*time.Second, "^degraded")
-		go poll(nil)
-		expect(5*time.Second, "^ok")
+		fail()
+		s.shard.Progress()
+		expect(time.Minute, "^ok")
+
+		group, err := s.cluster.Client().Group(t.Context(), "g", nil)
+		require.NoError(t, err)
+		require.Equal(t, []string{"lease", "transactions"}, group.GetWatchedBy())
+		require.Contains(t, group.GetUnwatched(), "Nothing would notice")
 	})
 }
 
@@ -440,29 +413,6 @@ func TestIdlePollMeetsTheProgressDeadline(t *testing.T) {
 		require.NoError(t, s.pool.Poll(polling, s.shard, func(context.Context, fakeTx) (int, error) { return 0, nil }, PollInterval(time.Hour)))
 		require.NoError(t, context.Cause(ctx))
 	})
-}
-
-func (s *scene) leaderHasSeenProgress(t *testing.T) (seen bool) {
-	client := s.cluster.Client()
-	for shard, err := range client.Shards(t.Context(), &weirv1.ListShardsRequest{Group: "g"}) {
-		require.NoError(t, err)
-		resp, err := weirv1.NewDispatchersClient(client).GetDispatcher(t.Context(), &weirv1.GetDispatcherRequest{Dispatcher: shard.GetDispatcher()})
-		require.NoError(t, err)
-		seen = resp.GetDispatcher().GetProgress().GetIdle()
-	}
-	return seen
-}
-
-func TestTheFirstCommitsDoNotShowThatAHandlerWorks(t *testing.T) {
-	for deadline, needed := range map[time.Duration]int{0: 1, 20 * time.Second: 2, time.Minute: 3, time.Hour: 1} {
-		inHandlerWith(t, shards.Config{ProgressDeadline: deadline}, func(ctx context.Context, t *testing.T, s *scene) {
-			for commits := 1; commits <= needed; commits++ {
-				require.NoError(t, s.pool.Do(ctx, s.shard, func(context.Context, fakeTx) error { return nil }))
-				time.Sleep(2750 * time.Millisecond)
-				require.Equal(t, commits == needed, s.leaderHasSeenProgress(t), "commit %d with a deadline of %v", commits, deadline)
-			}
-		})
-	}
 }
 
 func TestSlowFunctionShowsInHealthUnlessItHasADeadline(t *testing.T) {

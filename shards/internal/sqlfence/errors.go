@@ -107,16 +107,6 @@ func (d Dialect) isMissingTable(err error) bool {
 	return number == 1146 || sqlState(err) == "42P01"
 }
 
-// IsDuplicate reports a violated unique constraint, by which applications recognize work that is already done.
-func (d Dialect) IsDuplicate(err error) bool {
-	if d == SQLite {
-		code, _ := extendedSQLiteCode(err)
-		return oneOf(code, 1555, 2067) // a primary key, and any other
-	}
-	number, _ := numberField(err, "Number")
-	return number == 1062 || sqlState(err) == "23505"
-}
-
 func classOf(conflict, disconnected bool) Class {
 	switch {
 	case conflict:

@@ -47,6 +47,12 @@ func (w *Worker) Counts() Counts {
 	return counts
 }
 
+func (c *census) running() []*Shard {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Collect(maps.Keys(c.shards))
+}
+
 // Idle reports whether the worker has no shard.
 func (w *Worker) Idle() bool {
 	w.census.mu.Lock()

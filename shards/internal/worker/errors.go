@@ -16,6 +16,9 @@ const (
 	reasonHung     = "HANDLER_HUNG"
 	reasonRetrying = "HANDLER_RETRYING"
 	reasonFlush    = "FLUSH_FAILED"
+
+	reasonLagging    = "SHARD_LAGGING"
+	reasonLagUnknown = "SHARD_LAG_UNKNOWN"
 )
 
 // ErrNotOwner matches every [LostError].

@@ -1,10 +1,12 @@
 package worker
 
 import (
+	"context"
 	"fmt"
 	"sync/atomic"
 	"time"
 
+	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/internal/advice"
 	"github.com/weir-project/weir/internal/noderuntime"
 )
@@ -12,9 +14,8 @@ import (
 // minRetryStall is the shortest time for which a handler without a progress deadline is doubted; see beginProgress.
 const minRetryStall = time.Minute
 
-// Commits alone must span a tenth of the deadline, up to maxProbation, to show that a handler works. That does not apply beyond
-// maxProbationDeadline, where the second commit may be hours away.
-const maxProbation, maxProbationDeadline = 5 * time.Second, 5 * time.Minute
+// endedPollAfter is how long a handler has to return, or to work again, after the error of a poll.
+const endedPollAfter = 30 * time.Second
 
 // progress records whether a handler gets work done. Its times are readings of the node's elapsed time.
 type progress struct {
@@ -26,7 +27,8 @@ type progress struct {
 	last    atomic.Int64 // maintained only if there is a deadline
 	reports atomic.Uint64
 
-	probationEnd atomic.Int64 // zero until the first commit
+	// pollFailure is set from the error of a poll until the next progress.
+	pollFailure atomic.Pointer[pollFailure]
 }
 
 // RequestKey marks the context of a request to a service, whose errors may be its caller's.
@@ -41,34 +43,41 @@ func (s *Shard) ReportProgress() {
 // ReportedProgress returns a number that grows whenever the handler itself reports progress or load.
 func (s *Shard) ReportedProgress() uint64 { return s.progress.reports.Load() + s.load.Load() }
 
-// NoteCommit is NoteProgress for a fenced transaction. The first ones may only fetch the row on which the last handler has hung.
-func (s *Shard) NoteCommit() {
-	if deadline := s.worker.ProgressDeadline; deadline > 0 && deadline <= maxProbationDeadline && !s.progress.made.Load() {
-		now := s.worker.Node.Elapsed()
-		s.progress.probationEnd.CompareAndSwap(0, int64(now+min(deadline/10, maxProbation)))
-		if int64(now) < s.progress.probationEnd.Load() {
-			s.restartDeadline()
-			return
-		}
-	}
-	s.NoteProgress()
-}
-
-func (s *Shard) restartDeadline() {
-	s.polls.noteProgress()
+// NoteProgress records that the handler is working.
+func (s *Shard) NoteProgress() {
 	if s.worker.ProgressDeadline > 0 {
 		s.progress.last.Store(int64(s.worker.Node.Elapsed()))
 	}
-}
-
-// NoteProgress records that the handler is working.
-func (s *Shard) NoteProgress() {
-	s.restartDeadline()
+	if s.progress.pollFailure.Load() != nil { // a plain read keeps the goroutines of a busy shard from contending
+		if failure := s.progress.pollFailure.Swap(nil); failure != nil {
+			failure.withdraw()
+		}
+	}
 	if !s.progress.made.Load() && !s.progress.made.Swap(true) {
 		s.worker.fruitless.progressSeen.Store(true)
 		s.ClearStall(&s.progress)
 		s.placement.MarkProgress() // the leader may know of failures on other workers
 	}
+}
+
+type pollFailure struct{ withdraw context.CancelFunc }
+
+// FailPoll reports a stall unless the shard makes progress soon. The error of a poll in a goroutine of its own is otherwise lost.
+func (s *Shard) FailPoll(err error) {
+	ctx, withdraw := context.WithCancel(s.lasting)
+	failure, since := &pollFailure{withdraw}, s.worker.Node.Elapsed()
+	if !s.progress.pollFailure.CompareAndSwap(nil, failure) { // the first error is the likely cause of the others
+		withdraw()
+		return
+	}
+	detail := fmt.Sprintf("a poll has ended with this error, and the shard has made no progress since: %v", err)
+	go func() {
+		if clock.Sleep(ctx, s.worker.Timers, endedPollAfter) == nil {
+			s.SetStall(failure, reasonStuck, detail, since)
+			<-ctx.Done()
+			s.ClearStall(failure)
+		}
+	}()
 }
 
 // beginProgress starts the deadline, and reports a stall if the shard's previous handler has failed without any progress. A handler

@@ -54,6 +54,7 @@ func (r *runner) Run(_, soft context.Context) noderuntime.FinalReport {
 
 	r.beginProgress()
 	r.worker.census.begin(r.Shard)
+	r.worker.Lag.request()
 	if r.worker.WarmUp == nil && r.worker.Store == nil && !r.worker.ReportsReady {
 		r.Ready()
 	}
@@ -256,8 +257,9 @@ func (r *runner) hungDetail() string {
 func (r *runner) Progress(now time.Duration) session.Progress {
 	r.loadChanged.Store(false) // before the load is read, so that no later addition goes unmarked
 	progress := session.Progress{LagMS: -1, Rows: r.load.Load(), Cursors: r.cursors.get()}
+	progress.ShardLagMS, progress.HasShardLag = r.lag.get()
 	progress.Idle = progress.Rows == 0 && r.progress.made.Load()
-	if stall, found := r.stalls.report(); found {
+	if stall, found := r.stalls.oldest(); found {
 		progress.StallReason, progress.StallDetail = stall.reason, stall.detail
 		progress.StateAgeMS = max(now-stall.since, 0).Milliseconds()
 	}

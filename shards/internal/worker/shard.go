@@ -34,7 +34,7 @@ type Shard struct {
 	progress    progress
 	claims      sync.Map
 	stalls      stalls
-	polls       endedPolls
+	lag         shardLag
 	cursors     newCursors
 }
 

@@ -5,8 +5,6 @@ import (
 	"strings"
 	"sync"
 	"time"
-
-	"github.com/weir-project/weir/dispatcher/session"
 )
 
 // maxStallDetail bounds a heartbeat, which can carry the stalls of hundreds of shards.
@@ -55,23 +53,10 @@ func (s *stalls) swap(source any, next stall) (previous stall) {
 }
 
 // oldest returns the stall that is the likely cause of the others.
-func (s *stalls) oldest() (stall, bool) { return s.oldestOf(false) }
-
-// report returns what the leader is told: the oldest stall, or else a warning, with which the shard counts as working.
-func (s *stalls) report() (stall, bool) {
-	if oldest, found := s.oldest(); found {
-		return oldest, true
-	}
-	return s.oldestOf(true)
-}
-
-func (s *stalls) oldestOf(warnings bool) (oldest stall, found bool) {
+func (s *stalls) oldest() (oldest stall, found bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, next := range s.bySource {
-		if (next.reason == session.ReasonErrorsCaught) != warnings {
-			continue
-		}
 		if !found || cmp.Or(cmp.Compare(next.since, oldest.since), cmp.Compare(next.reason, oldest.reason)) < 0 {
 			oldest, found = next, true
 		}

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/noderuntime"
@@ -36,6 +37,8 @@ type Worker struct {
 	BeforeExit func(shard, cause string)
 	// ProgressDeadline is how long a handler may run without progress, or zero for no limit.
 	ProgressDeadline time.Duration
+	// Lag is nil unless the application measures it. Call WatchLag then.
+	Lag *Lag
 	// LowestToken asks the cluster for the lowest token among the group's current placements.
 	LowestToken                func(context.Context) (uint64, error)
 	Lease, StopGrace, MaxWrite time.Duration
@@ -46,6 +49,19 @@ type Worker struct {
 	census    census
 	fruitless fruitlessRuns
 	refuted   atomic.Pointer[lapse] // see InFailsafe
+	transacts atomic.Bool
+}
+
+// NoteTransactions records that the worker's handlers use fenced transactions.
+func (w *Worker) NoteTransactions() { w.transacts.Store(true) }
+
+// Watchers says what can make the worker report a stall.
+func (w *Worker) Watchers() *session.Watchers {
+	watchers := &session.Watchers{Transactions: w.transacts.Load(), ProgressDeadlineMS: uint64(w.ProgressDeadline.Milliseconds())}
+	if w.Lag != nil {
+		watchers.LagLimitMS = uint64(w.Lag.limit.Milliseconds())
+	}
+	return watchers
 }
 
 // Workload returns the workload of an incarnation. ctx ends when the worker shuts down, and is the parent of its handlers' contexts.
