@@ -123,8 +123,7 @@ func TestThePackageInstallsFromAWheelAndPassesItsTests(t *testing.T) {
 	start("others", others, "POSTGRES_URL="+db.URL())
 }
 
-// testFiles divides the package's tests by whether they use the fixture store or the address of a database. The slowest file needs
-// only PostgreSQL, and joins the others so that both halves take about equally long.
+// testFiles divides the package's tests by whether they use the fixture store or the address of a database.
 func testFiles(t *testing.T) (withDatabases, others []string) {
 	files, err := filepath.Glob(filepath.Join(sdkDir(t), "tests", "test_*.py"))
 	require.NoError(t, err)
@@ -132,7 +131,7 @@ func testFiles(t *testing.T) (withDatabases, others []string) {
 	for _, file := range files {
 		source, err := os.ReadFile(file)
 		require.NoError(t, err)
-		if usesDatabase.Match(source) && filepath.Base(file) != "test_sql_passes.py" {
+		if usesDatabase.Match(source) {
 			withDatabases = append(withDatabases, file)
 		} else {
 			others = append(others, file)

@@ -120,6 +120,11 @@ BUGS = {
     "max-write-gate": ("less than MaxWrite", ("shard", "valid(self.tenure.max_write)", "valid()")),
     "max-write-stop": ("still take effect", ("runner", "self._config.max_write * DRIFT", "0")),
 
+    "lag": ("SHARD_LAGGING", never("lag", "lag > limit")),
+    "lag-failure": ("SHARD_LAG_UNKNOWN", never("lag", "now() - since >= self._lag.limit")),
+    "lag-hang": ("SHARD_LAG_UNKNOWN", ("lag", "now() + self._lag.limit", "math.inf")),
+    "watchers": ("limit of its lag", omit("placements", "heartbeat.watchers.CopyFrom(self._tenure.watchers)")),
+
     "identity": ("differs from the settings", ("membership", "config.weight", "100")),
     "host-label": ("lacks the label", ("config", '"host": label, ', "")),
     "create-group": ("had been removed", ("membership", "create=not self._generation", "create=True")),

@@ -91,6 +91,15 @@ def store(event):
     return in_loop if sys.argv[1] == "asyncio" else lambda shard: obey(ask(event, shard=shard.name)) == "ok"
 
 
+def measure(shards):
+    replies = {shard.name: obey(ask("lag", shard=shard.name)) for shard in shards}
+    return {name: int(reply) / 1000 for name, reply in replies.items() if reply != "ok"}
+
+
+async def measure_in_loop(shards):
+    return await asyncio.to_thread(measure, shards)
+
+
 def route(router):
     while True:
         address = ""
@@ -103,6 +112,8 @@ def route(router):
 settings = {key.removesuffix("_ms"): value / 1000 if key.endswith("_ms") else value for key, value in settings.items()}
 if "warm_up" in settings:
     settings.update(warm_up_timeout=settings["warm_up"], warm_up=warm_up)
+if limit := settings.pop("lag_limit", 0):
+    settings["lag"] = weir.Lag(measure_in_loop if sys.argv[1] == "asyncio" else measure, limit)
 if "failsafe" in settings:
     settings["failsafe"] = weir.Failsafe(settings["failsafe"], store("claim"), store("confirm"))
 if settings.pop("probes", False):

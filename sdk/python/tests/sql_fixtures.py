@@ -6,6 +6,7 @@ import uuid
 from contextlib import asynccontextmanager, closing
 from urllib.parse import urlsplit
 
+import asyncpg
 import django.conf
 import django.db
 import psycopg
@@ -49,7 +50,6 @@ def engine_for(driver, creator, **options):
 def connect_async(driver, address):
     """Prepares no statement by name, for PgBouncer."""
     if driver == "asyncpg":
-        import asyncpg  # the tests of bytecode also run without it
         return asyncpg.connect(address, statement_cache_size=0)
     return psycopg.AsyncConnection.connect(address, prepare_threshold=None)
 

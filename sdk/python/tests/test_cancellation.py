@@ -143,7 +143,7 @@ def test_a_swallowed_cancellation_is_repeated(weir_cluster, caplog):
     weir_cluster.owner("g", "0")
     worker.stop()
     worker.ended.result(30)
-    assert f"still waits at {__file__}" in caplog.text
+    assert "still waits after its cancellation" in caplog.text
 
 
 @pytest.mark.parametrize("cause", ["ignores every cancellation", "Event.wait still runs"])

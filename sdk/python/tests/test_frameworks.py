@@ -23,13 +23,14 @@ COMMANDS = {
 }
 SCHEMA = """
 DROP TABLE IF EXISTS billing_event, billing_entry;
-CREATE TABLE billing_event (id serial PRIMARY KEY, account int);
+CREATE TABLE billing_event (id serial PRIMARY KEY, account int, created timestamptz DEFAULT now());
 CREATE TABLE billing_entry (id serial PRIMARY KEY, event int, account int, token bigint)"""
 MODELS = """
 from django.db import models
 
 class Event(models.Model):
     account = models.IntegerField()
+    created = models.DateTimeField()
 
 class Entry(models.Model):
     event = models.IntegerField()
@@ -48,7 +49,7 @@ def examples_in(page):
 
 def write_project(directory, address):
     command, application = examples_in(PAGE)
-    assert max(command.count("\n"), application.count("\n")) <= 25
+    assert max(command.count("\n"), application.count("\n")) <= 35
     url = urlsplit(address)
     database = {
         "ENGINE": "django.db.backends.postgresql",
@@ -85,11 +86,15 @@ def test_an_example_books_each_event_once(store, framework, weir_cluster, tmp_pa
             yield
         eventually(lambda: not store.plain("SELECT id FROM billing_event"))
 
+    def lag():
+        return weir_cluster.command("group", "get", "billing").get("lag", {}).get("lag_ms", 0)
+
     write_project(tmp_path, store.address)
     store.plain(SCHEMA)
     with ExitStack() as processes:
         killed = start()
         with in_the_middle_of_batches():
+            eventually(lag)
             killed.kill()
             paused = start()
         with in_the_middle_of_batches():

@@ -307,15 +307,12 @@ async def test_an_error_that_leaves_a_session_discards_only_its_work(store, kind
 
 @pytest.mark.parametrize("kind", ENGINES)
 @in_loop
-async def test_closing_a_session_never_commits_a_failed_row(store, kind):
+async def test_a_session_keeps_what_it_writes_while_an_error_is_handled(store, kind):
     async def handle(value):
-        session = AsyncSession(bind=connection)
-        try:
+        async with AsyncSession(bind=connection) as session:
             await execute(session, store.insert(value))
             assert 1 / (value % 2)
             await session.commit()
-        finally:
-            await session.close()
 
     shard = store.shard(1)
     async with database(kind, store.address, explicit_commits=False) as db, db.transaction(shard) as connection:
@@ -344,9 +341,9 @@ async def test_concurrent_sessions_fail_their_block_even_if_the_error_is_caught(
 
 
 @pytest.mark.parametrize("kind", ENGINES)
-@pytest.mark.parametrize("choice, stored", [(True, [1, 3]), (False, [1, 2, 3, 4]), (None, [1, 3])])
+@pytest.mark.parametrize("choice, stored", [(True, [1, 3]), (False, [1, 2, 3, 4]), (None, [1, 2, 3])])
 @in_loop
-async def test_an_early_return_stores_nothing_unless_the_application_has_chosen_that(store, kind, choice, stored):
+async def test_the_application_chooses_what_an_early_return_means(store, kind, choice, stored):
     async def deliver(session, value):
         await execute(session, store.insert(value))
         if value % 2:
@@ -359,9 +356,8 @@ async def test_an_early_return_stores_nothing_unless_the_application_has_chosen_
     shard = store.shard(1)
     async with database(kind, store.address, explicit_commits=choice) as db:
         for value in (1, 2, 5):
-            with outcome(value):
-                async with db.session(shard) as session:
-                    await deliver(session, value)
+            async with db.session(shard) as session:
+                await deliver(session, value)
             with outcome(value):
                 async with db.transaction(shard) as connection, AsyncSession(bind=connection) as session:
                     await deliver(session, value + 2)

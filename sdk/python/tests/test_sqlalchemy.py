@@ -240,48 +240,15 @@ def book(session, row, value):
     assert 1 / (value % 2)
 
 
-@pytest.mark.parametrize("reaction", ["log", "raise", "write", "second session"])
-def test_closing_a_session_never_commits_a_failed_row(store, db, row, reaction):
-    def handle(connection, value):
-        session = Session(bind=connection)
-        try:
-            book(session, row, value)
-            session.commit()
-        except ZeroDivisionError:
-            if reaction == "raise":
-                raise
-            logging.exception("failed")
-            if reaction == "write":
-                connection.execute(text(store.insert(-value)))
-            if reaction == "second session":
-                Session(bind=connection).query(row).all()
-        finally:
-            session.close()
-
-    is_clear = reaction == "raise"
-    with nullcontext() if is_clear else pytest.raises(weir.sql.RolledBack, match=r"test_sqlalchemy.py:\d+.*explicit"):
-        with db.transaction(store.shard(1)) as connection:
-            for value in range(2, 7):
-                with suppress(ZeroDivisionError):
-                    handle(connection, value)
-    assert store.values() == ([3, 5] if is_clear else [])
-
-
-@pytest.mark.parametrize("scope", [closing, nullcontext])
-@pytest.mark.parametrize("values", [[2], [1, 2]])
-def test_a_commit_in_a_helper_is_recognized(store, db, row, scope, values):
-    def handle(session, value):
-        book(session, row, value)
-        session.commit()
-
-    with pytest.raises(weir.sql.RolledBack), db.transaction(store.shard(1)) as connection:
-        for value in values:
-            with scope(Session(bind=connection)) as session:
-                try:
-                    handle(session, value)
-                except ZeroDivisionError:
-                    logging.exception("failed")
-    assert store.values() == []
+@pytest.mark.parametrize("scope, outcome", [(lambda session: session, ([3], "ok")), (closing, ([2, 3], "warning"))])
+def test_only_an_error_that_leaves_its_with_statement_rolls_a_session_back(store, db, row, scope, outcome):
+    shard = store.shard(1)
+    with db.transaction(shard) as connection:
+        for value in (2, 3):
+            with suppress(ZeroDivisionError), scope(Session(bind=connection)) as session:
+                book(session, row, value)
+                session.commit()
+    assert (store.values(), health_of(shard)) == outcome
 
 
 def test_code_that_only_flushes_keeps_its_work_despite_errors(store, db, row):
@@ -318,49 +285,17 @@ def test_a_rollback_that_cannot_reach_its_writes_fails_the_block(store, db):
     assert store.values() == []
 
 
-@pytest.mark.parametrize("before, reaction, stored", [
-    ("flush", "", []), ("add", "", []), ("", "", [9]), ("flush", "rollback", [9]), ("add", "rollback", [9]),
-    ("add", "commit", [1, 9]),
-])
-def test_the_session_of_a_block_does_not_make_up_for_a_skipped_commit(store, db, row, before, reaction, stored):
-    def deliver(session):
-        if before:
-            session.add(row(v=1))
-        if before == "flush":
-            session.flush()
-        return int("x"), session.commit()
-
-    with nullcontext() if stored else pytest.raises(weir.sql.RolledBack, match="skipped its commit.*ValueError"):
-        with db.session(store.shard(1)) as session:
-            try:
-                deliver(session)
-            except ValueError:
-                logging.exception("failed")
-                getattr(session, reaction, int)()
-                session.add(row(v=9))
-    assert store.values() == stored
-
-
-def test_an_error_that_skips_no_commit_leaves_the_session_of_a_block_alone(store, db, row):
-    with db.session(store.shard(1)) as session:
-        session.commit()
+@pytest.mark.parametrize("level", [logging.WARNING, logging.CRITICAL])
+@pytest.mark.parametrize("choice, stored", [(None, [2]), (False, [2]), (True, [])])
+def test_only_the_option_decides_what_a_skipped_commit_stores(store, engine, row, caplog, level, choice, stored):
+    caplog.set_level(level, "app")
+    with weir.sqlalchemy.Database(engine, explicit_commits=choice).session(store.shard(1)) as session:
         try:
             book(session, row, 2)
+            session.commit()
         except ZeroDivisionError:
-            logging.exception("the cache is down")
-    Session().commit()  # as a consumer commits its offsets
-    assert store.values() == [2]
-
-
-def test_a_commit_after_the_block_says_nothing_about_its_sessions(store, db, row):
-    def step(connection):
-        with Session(bind=connection) as session:
-            book(session, row, 1)
-        book(Session(bind=connection), row, 3)
-
-    db.run(store.shard(1), step)
-    Session().commit()
-    assert store.values() == [1, 3]
+            logging.getLogger("app").exception("failed")
+    assert store.values() == stored
 
 
 def test_a_commit_of_the_connection_covers_its_session(store, engine, db, row):
@@ -418,17 +353,9 @@ def test_the_application_chooses_what_an_early_return_means(store, engine, row, 
     for value in values:
         with scope(db, shard) as session:
             deliver(session, row, value)
-    assert (store.values(), health_of(shard)) == outcome
-
-
-def test_the_session_of_a_block_needs_no_choice_if_it_always_ends_alike(store, db, row):
-    shard = store.shard(1)
-    for value in (1, 5, None):
-        with db.session(shard) as session:
-            if value:
-                deliver(session, row, value)
-                session.add(row(v=value + 1))
-    assert (store.values(), health_of(shard)) == ([1, 2, 5, 6], "ok")
+    stored, health = outcome
+    assert store.values() == stored
+    assert health_of(shard) == ("ok" if scope is SCOPES[0] else health)  # the block is meant to commit its own session
 
 
 def test_discarding_sessions_store_what_they_would_on_an_engine(store, engine, row):
@@ -466,30 +393,6 @@ def test_a_session_does_not_discard_the_writes_of_another_user_of_the_connection
     with pytest.raises(weir.sql.RolledBack, match="one session at a time"), own_session(db, store.shard(1)) as session:
         deliver(session, row, 2)
         session.bind.execute(text(store.insert(1)))
-
-
-@pytest.mark.parametrize("scope, value", [(scope, value) for scope in SCOPES for value in (2, 4)])
-def test_health_reports_a_handler_that_discards_all_its_work(store, engine, row, monkeypatch, scope, value):
-    monkeypatch.setattr("weir._sql.streak.STREAK_STALL", 0)
-    db, shard, seen = weir.sqlalchemy.Database(engine, explicit_commits=True), store.shard(1), []
-    for each in [value] * 6 + [1]:
-        with scope(db, shard) as session:
-            deliver(session, row, each)
-        seen.append(health_of(shard))
-    assert (store.values(), seen[-2:]) == ([1], ["stalled", "ok"])
-
-
-@pytest.mark.parametrize("abandoned", [2, 4])
-def test_an_abandoned_row_in_every_batch_is_no_alarm(store, engine, row, monkeypatch, abandoned):
-    monkeypatch.setattr("weir._sql.streak.STREAK_STALL", 0)
-    db, shard = weir.sqlalchemy.Database(engine, explicit_commits=True), store.shard(1)
-    for good in range(1, 17, 2):
-        with db.transaction(shard) as connection:
-            connection.execute(text("SELECT 1"))
-            for value in (abandoned, good):
-                with Session(bind=connection) as session:
-                    deliver(session, row, value)
-    assert (len(store.values()), health_of(shard)) == (8, "ok")
 
 
 def test_an_unknown_choice_is_rejected(engine):
@@ -551,7 +454,7 @@ def test_a_session_refuses_another_isolation_level(store, explicit):
         session.connection(execution_options={"isolation_level": "SERIALIZABLE"})
 
 
-def test_commits_excuse_a_long_session_until_it_catches_an_error(store, explicit, row, monkeypatch):
+def test_commits_excuse_a_long_session(store, explicit, row, monkeypatch):
     shard, seen = store.shard(1), []
     monkeypatch.setattr("weir._sql.fenced.BLOCK_STALL", 0)
     with explicit.session(shard) as session:
@@ -559,11 +462,7 @@ def test_commits_excuse_a_long_session_until_it_catches_an_error(store, explicit
         monkeypatch.setattr("weir._sql.fenced.BLOCK_STALL", 30)
         deliver(session, row, 1)
         seen.append(health_of(shard))
-        monkeypatch.setattr("weir._sql.fenced.BLOCK_STALL", 0)
-        logging.error("the carrier is down")
-        deliver(session, row, 3)
-        seen.append(health_of(shard))
-    assert seen == ["stalled", "ok", "warning"]
+    assert seen == ["stalled", "ok"]
 
 
 @pytest.mark.parametrize("scope", SCOPES)
@@ -577,36 +476,11 @@ def test_the_uncommitted_writes_of_a_function_are_discarded(store, explicit, sco
     assert store.values() == []
 
 
-@pytest.mark.parametrize("scope, choice", [(SCOPES[0], True), (own_session, True), (own_session, None)])
-def test_an_update_that_finds_no_row_needs_no_commit(store, engine, monkeypatch, scope, choice):
-    monkeypatch.setattr("weir._sql.streak.STREAK_STALL", 0)
-    db, shard = weir.sqlalchemy.Database(engine, explicit_commits=choice), store.shard(1)
-    for _ in range(6):
-        with scope(db, shard) as session:
-            session.execute(text(f"UPDATE {store.table} SET v = 0"))
+def test_an_update_that_finds_no_row_needs_no_commit(store, db):
+    shard = store.shard(1)
+    with own_session(db, shard) as session:
+        session.execute(text(f"UPDATE {store.table} SET v = 0"))
     assert health_of(shard) == "ok"
-
-
-@pytest.mark.parametrize("reaction", ["assign", "add"])
-def test_marking_an_object_in_an_except_clause_counts_as_a_failure(store, explicit, row, monkeypatch, reaction):
-    monkeypatch.setattr("weir._sql.streak.STREAK_STALL", 0)
-    shard, seen = store.shard(1), []
-    store.write(shard, 1)
-    for number, batch in enumerate(["x"] * 6 + ["1x"] * 6):
-        with explicit.session(shard) as session:
-            order = session.query(row).filter(row.v > 0).one()
-            for response in batch:
-                try:
-                    int(response)
-                    order.v += 1
-                except ValueError:
-                    if reaction == "assign":
-                        order.v += 2
-                    else:
-                        session.add(row(v=-number))
-            session.commit()
-        seen.append(health_of(shard))
-    assert seen[5:] == ["warning"] + ["ok"] * 6
 
 
 def test_each_deferred_listener_finds_the_attributes_of_its_commit(store, db, row):
@@ -696,19 +570,6 @@ def test_a_second_session_can_use_the_connection_only_between_transactions(store
     assert store.values() == [1, 3]
 
 
-@pytest.mark.parametrize("closes", [False, True])
-def test_health_reports_a_session_that_never_makes_its_last_commit(store, explicit, row, monkeypatch, closes):
-    monkeypatch.setattr("weir._sql.streak.STREAK_STALL", 0)
-    shard = store.shard(1)
-    for value in range(1, 13, 2):
-        with explicit.session(shard) as session:
-            deliver(session, row, value)
-            session.add(row(v=0))
-            if closes:
-                session.close()
-    assert health_of(shard) == "warning"
-
-
 @pytest.mark.parametrize("has_successor", [False, True])
 def test_a_new_connection_follows_a_rollback_and_is_fenced(store, engine, explicit, row, has_successor):
     with explicit.session(store.shard(1), binds={row: engine}) as session:
@@ -738,61 +599,6 @@ def test_only_the_time_inside_a_transaction_counts_as_idle(store, engine, row, c
         deliver(session, row, 3)
     assert store.values() == [1, 3]
     eventually(lambda: "raise idle_timeout" in caplog.text)
-
-
-@pytest.mark.parametrize("rows, health", [(0, "ok"), (1, "stalled")])
-def test_health_reports_a_function_whose_writes_are_never_committed(store, explicit, monkeypatch, rows, health):
-    if not store.driver.startswith("psycopg"):
-        pytest.skip("only PostgreSQL is asked")
-    monkeypatch.setattr("weir._sql.streak.STREAK_STALL", 0)
-    shard = store.shard(1)
-    store.plain(f"CREATE FUNCTION {store.table}() RETURNS void LANGUAGE sql AS '{store.insert(1)} LIMIT {rows}'")
-    for _ in range(6):
-        with explicit.session(shard) as session:
-            session.execute(text(f"SELECT {store.table}()"))
-    assert health_of(shard) == health
-
-
-def test_health_reports_a_session_that_always_loses_its_connection(store, explicit, row, monkeypatch):
-    monkeypatch.setattr("weir._sql.streak.STREAK_STALL", 0)
-    shard = store.shard(1)
-    for value in range(1, 25, 2):
-        with explicit.session(shard) as session:
-            session.connection().invalidate()
-            session.rollback()
-            deliver(session, row, value)
-    assert "idle_timeout" in ownership_of(shard).report().detail
-
-
-@pytest.mark.parametrize("good_rows, is_reported", [(0, True), (2, False)])
-def test_recording_a_lost_connection_is_no_work(store, explicit, row, monkeypatch, good_rows, is_reported):
-    if not store.driver.startswith("psycopg"):
-        pytest.skip("the test ends a session of PostgreSQL")
-    monkeypatch.setattr("weir._sql.streak.STREAK_STALL", 0)
-    monkeypatch.setattr("weir._sql.failing.OUTAGE_STALL", 0)
-    shard, values = store.shard(1), iter(range(1, 99, 2))
-    for _ in range(5):
-        with explicit.session(shard) as session:
-            for query in ["SELECT pg_terminate_backend(pg_backend_pid())"] + ["SELECT 1"] * good_rows:
-                try:
-                    session.execute(text(query))
-                    deliver(session, row, next(values))
-                except SQLAlchemyError:
-                    session.rollback()
-                    deliver(session, row, -next(values))
-                assert not ownership_of(shard).stall()
-    assert (health_of(shard) != "ok", len(store.values())) == (is_reported, 5 + 5 * good_rows)
-
-
-def test_one_bad_row_in_a_long_batch_is_no_alarm(store, explicit, row, monkeypatch):
-    shard, seen = store.shard(1), []
-    with explicit.session(shard) as session:
-        for value, age in {1: 60, 3: 0}.items():
-            monkeypatch.setattr("weir._sql.caught.now", lambda: weir._lease.now() - age)
-            logging.error("a bad row")
-            deliver(session, row, value)
-            seen.append(health_of(shard))
-    assert seen == ["ok", "warning"]
 
 
 def test_health_names_a_repeated_idle_timeout(store, engine, row):

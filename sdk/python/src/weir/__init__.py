@@ -4,7 +4,7 @@ import importlib
 from typing import TYPE_CHECKING
 
 from weir._api import error_of
-from weir._config import TLS, Config, Failsafe
+from weir._config import TLS, Config, Failsafe, Lag
 from weir._errors import CountMismatch, Fatal, Fenced, NoLease, NotOwner, WeirError
 from weir._keys import Keys, key_hash, shard_of
 from weir._probes import serve_probes
@@ -15,9 +15,9 @@ from weir._version import VERSION as __version__
 from weir._worker import Worker
 
 __all__ = [
-    "TLS", "Assignment", "AsyncRouter", "Config", "CountMismatch", "Failsafe", "Fatal", "Fenced", "Keys", "NoLease",
-    "NotOwner", "Owner", "Router", "Shard", "WeirError", "Worker", "__version__", "error_of", "key_hash", "run",
-    "serve", "serve_probes", "shard_of",
+    "TLS", "Assignment", "AsyncRouter", "Config", "CountMismatch", "Failsafe", "Fatal", "Fenced", "Keys", "Lag",
+    "NoLease", "NotOwner", "Owner", "Router", "Shard", "WeirError", "Worker", "__version__", "error_of", "key_hash",
+    "run", "serve", "serve_probes", "shard_of",
 ]
 
 if not TYPE_CHECKING:  # a type checker would accept every misspelled name

@@ -40,7 +40,7 @@ class Placement:
     report: pb.PlacementReport | None = None  # not yet acknowledged
     report_due: float = 0.0
     in_running_set: bool = False
-    progress_sent: tuple[int, str, str, bool, str] | None = None
+    progress_sent: tuple[int, str, str, bool, str, int | None] | None = None
     progress_sent_at: float = 0.0
 
     def stop(self, reason: str) -> None:
@@ -62,16 +62,17 @@ class Placement:
             return False
         ownership = ownership_of(self.runner.shard)
         stall = ownership.report()
-        _, reason, _, _, cursors = self.progress_sent or (0, "", "", False, "")
+        _, reason, _, _, cursors, _ = self.progress_sent or (0, "", "", False, "", None)
         return (stall.reason if stall else "") != reason or ownership.cursors.unrecorded() != cursors
 
     def describe(self, shard: Shard, heartbeat: pb.Heartbeat) -> None:
-        """Adds the load, the stall and the cursors to a heartbeat, if they have changed."""
+        """Adds the load, the lag, the stall and the cursors to a heartbeat, if they have changed."""
         stall = ownership_of(shard).report()
         load = shard.load & MASK
         idle = not load and ownership_of(shard).has_worked
         cursors = ownership_of(shard).cursors.unrecorded()
-        state = (load, stall.reason, stall.detail, idle, cursors) if stall else (load, "", "", idle, cursors)
+        lag_ms = ownership_of(shard).lag_ms
+        state = (load, stall.reason if stall else "", stall.detail if stall else "", idle, cursors, lag_ms)
         if state == self.progress_sent:
             return
         self.progress_sent = state
@@ -79,6 +80,7 @@ class Placement:
         heartbeat.progress.add(
             dispatcher=self.dispatcher, epoch=self.epoch, rows=load, idle=idle, lag_ms=-1, stall_reason=state[1],
             stall_detail=state[2], state_age_ms=int((now() - stall.since) * 1000) if stall else 0, cursors=cursors,
+            shard_lag_ms=lag_ms,
         )
 
 
@@ -230,6 +232,7 @@ class Placements:
         """Adds the applied orders, the running set, the loads and the stalls to a heartbeat."""
         running = [placement for placement in self._tracked.values() if placement.in_running_set]
         heartbeat.orders_term, heartbeat.orders_index = self._applied
+        heartbeat.watchers.CopyFrom(self._tenure.watchers)
         heartbeat.dispatchers = len(running)
         heartbeat.set_hash = sum(pair_hash(p.dispatcher, p.epoch) for p in running) & MASK
         for placement in sorted(running, key=lambda p: p.progress_sent_at):

@@ -3,6 +3,7 @@
 import asyncio
 import atexit
 import inspect
+import math
 import os
 import sys
 import threading
@@ -13,11 +14,12 @@ from typing import NoReturn
 
 from weir._api import Servers
 from weir._calls import Caller, is_async
-from weir._config import Config
+from weir._config import MAX_SECONDS, Config
 from weir._ending import Ending
 from weir._errors import WeirError, describe
 from weir._exits import ExitProof
 from weir._incarnation import HandlerHung, Incarnation, Waker
+from weir._lag import LagWatch
 from weir._lease import IncarnationEnded
 from weir._log import log
 from weir._membership import Membership
@@ -26,7 +28,7 @@ from weir._runner import Handlers
 from weir._runtime import require_grpc, require_process, running_loop
 from weir._shard import Shard, Tenure, ownership_of
 from weir._survey import Survey
-from weir.v1.session_pb2 import RegisterResponse
+from weir.v1.session_pb2 import RegisterResponse, Watchers
 
 Handler = Callable[[Shard], object]
 
@@ -49,7 +51,8 @@ def has_failed_worker() -> bool:
 
 def _functions(config: Config, handler: Handler) -> list[object]:
     store = (config.failsafe.claim, config.failsafe.confirm) if config.failsafe else ()
-    return [handler, *(function for function in (config.warm_up, *store) if function is not None)]
+    measure = config.lag.measure if config.lag else None
+    return [handler, *(function for function in (config.warm_up, measure, *store) if function is not None)]
 
 
 def needs_loop(config: Config, handler: Handler) -> bool:
@@ -66,6 +69,14 @@ def _check_functions(config: Config, handler: Handler) -> None:
             raise TypeError(f"a call of {function!r} would run none of its code; remove its yield")
     if is_async(config.exit):
         raise TypeError("exit must be an ordinary function, because a hung handler may block the event loop")
+
+
+def _watchers(config: Config) -> Watchers:
+    deadline = config.progress_deadline or 0
+    return Watchers(
+        progress_deadline_ms=math.ceil(deadline * 1000) if deadline < MAX_SECONDS else 0,
+        lag_limit_ms=int(config.lag.limit * 1000) if config.lag else 0,
+    )
 
 
 class Worker:
@@ -140,6 +151,8 @@ class Worker:
         atexit.register(_hand_over_at_exit)
         threading.Thread(target=self._run, name="weir worker", daemon=True).start()
         Survey(self._config, self._servers).start(until=self._left)
+        if self._config.lag:
+            LagWatch(self._config.lag, self._handlers.caller, lambda: self.shards).start(until=self._left)
         return self
 
     def stop(self) -> None:
@@ -244,6 +257,7 @@ class Worker:
             cluster=registered.cluster, node=self.node, lease=registered.lease_ms / 1000,
             max_write=self._config.max_write, progress_deadline=self._config.progress_deadline,
             wake=self._waker.wake, lowest_token=self._membership.lowest_token, forbid_ddl=self._config.forbid_ddl,
+            watchers=_watchers(self._config),
         )
         self._lapses += self._incarnation.lapses if self._incarnation else 0
         previous = self._pace()

@@ -58,6 +58,7 @@ class Database(Fence[Connection]):
         Otherwise it is `transaction` for the ORM, and is flushed at the end. Its own `commit` then only flushes, and
         `rollback` undoes the work since then. Listeners of `after_commit` run once the block has committed.
         """
+        self._policy.note_session()
         blocks: AbstractContextManager[Any] = nullcontext(partial(self.transaction, shard, read_only))
         if self._policy.discards:
             blocks = self._series(shard, read_only)

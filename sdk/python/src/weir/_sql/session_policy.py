@@ -4,7 +4,6 @@ On an engine they are discarded, and applications rely on that after a bad row. 
 they stay, and applications that only flush rely on that. Nothing that a session does tells the two kinds apart.
 """
 
-from collections.abc import Hashable
 from functools import partial
 
 from weir._lease import now
@@ -26,18 +25,16 @@ class SessionPolicy:
         self.is_chosen = explicit_commits is not None
         self.accepts_one_transaction = self.is_chosen and not self.discards
         self._keeps_in_doubt = keeps_in_doubt
-        self._commits_itself: dict[Hashable, set[bool]] = {}  # by the call site of `Database.session`
         self._logged: set[str] = set()
 
-    def is_inconsistent(self, site: Hashable, commits_itself: bool) -> bool:
-        """Notes how a session has ended. Code that usually commits its work probably means to abandon the rest."""
-        endings = self._commits_itself.setdefault(site, set())
-        endings.add(commits_itself)
-        return len(endings) > 1
+    def note_session(self) -> None:
+        """Weir cannot know whether a session that ends without `commit()` was meant to, so it asks once."""
+        if not self.is_chosen:
+            self._log_once(f"db.session commits whatever it has written, even without commit(); {HOW_TO_CHOOSE}")
 
-    def doubt(self, block: Block, problem: str, are_stored: bool = False) -> None:
+    def doubt(self, block: Block, problem: str) -> None:
         """Handles writes that may be unwanted, if the application has not chosen."""
-        if self._keeps_in_doubt or are_stored:
+        if self._keeps_in_doubt:
             self.warn(block, f"a session {problem}, and its block has committed them; {HOW_TO_CHOOSE}")
         else:
             refuse(block, problem, HOW_TO_CHOOSE)
@@ -58,11 +55,14 @@ class SessionPolicy:
 
     def report(self, shard: Shard, detail: str) -> None:
         """The report lasts as long as the shard runs here, because later work does not repair the data."""
-        if detail not in self._logged:
-            self._logged.add(detail)
-            log.warning("%s", detail)
+        self._log_once(detail)
         since = ownership_of(shard).attachments.setdefault(SessionPolicy, now())
         ownership_of(shard).set_stall(SessionPolicy, ERRORS_CAUGHT, detail, since)
+
+    def _log_once(self, message: str) -> None:
+        if message not in self._logged:
+            self._logged.add(message)
+            log.warning("%s", message)
 
 
 def refuse(block: Block, problem: str, remedy: str) -> None:
