@@ -20,6 +20,7 @@ const (
 	onConfirm = "confirm"
 	onProbes  = "probes"
 	onRoute   = "route"
+	onLag     = "lag"
 )
 
 // hold stands for a reply that is withheld until the check sets another.

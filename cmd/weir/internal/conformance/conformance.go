@@ -57,6 +57,7 @@ func features() []feature {
 		{"fleet", fleetChecks()},
 		{"exits", exitChecks()},
 		{"handlers", handlerChecks()},
+		{"lag", lagChecks()},
 		{"settings", settingsChecks()},
 		{"probes", probeChecks()},
 		{"warm-up", warmUpChecks()},

@@ -32,6 +32,7 @@ type goWorker struct {
 	ProgressDeadline          int  `json:"progress_deadline_ms"`
 	WarmUp                    int  `json:"warm_up_ms"`
 	Failsafe                  int  `json:"failsafe_ms"`
+	LagLimit                  int  `json:"lag_limit_ms"`
 }
 
 var errReturn = errors.New("return without an error")
@@ -53,6 +54,9 @@ func runWorker() error {
 			Claim:   func(ctx context.Context, s *shards.Shard) error { return w.ask(ctx, "claim?shard="+s.Name()) },
 			Confirm: func(ctx context.Context, s *shards.Shard) error { return w.ask(ctx, "confirm?shard="+s.Name()) },
 		},
+	}
+	if w.LagLimit > 0 {
+		config.Lag = shards.Lag{Measure: w.measure, Limit: ms(w.LagLimit)}
 	}
 	if w.WarmUp > 0 {
 		config.WarmUp = func(ctx context.Context, a shards.Assignment) (any, error) {
@@ -91,31 +95,50 @@ func (w *goWorker) route(ctx context.Context, router *shards.Router) {
 	}
 }
 
+func (w *goWorker) measure(ctx context.Context, owned []shards.Assignment) (map[string]time.Duration, error) {
+	lags := map[string]time.Duration{}
+	for _, shard := range owned {
+		reply, err := w.replyTo(ctx, "lag?shard="+shard.Name)
+		if err != nil {
+			return nil, err
+		}
+		if lag, err := time.ParseDuration(reply + "ms"); err == nil {
+			lags[shard.Name] = lag
+		}
+	}
+	return lags, nil
+}
+
 func (w *goWorker) ask(ctx context.Context, path string) error {
+	_, err := w.replyTo(ctx, path)
+	return err
+}
+
+func (w *goWorker) replyTo(ctx context.Context, path string) (string, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, w.Callbacks+"/"+path, nil)
 	if err != nil {
-		return err
+		return "", err
 	}
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
-		return err
+		return "", err
 	}
 	reply, err := io.ReadAll(response.Body)
 	_ = response.Body.Close()
 	requested := errors.New("as requested")
 	switch string(reply) {
 	case "fail":
-		return requested
+		err = requested
 	case "fatal":
-		return shards.Fatal(requested)
+		err = shards.Fatal(requested)
 	case "fenced":
-		return shards.ErrNotOwner
+		err = shards.ErrNotOwner
 	case "return":
-		return errReturn
+		err = errReturn
 	case "panic":
 		panic(requested)
 	}
-	return err
+	return string(reply), err
 }
 
 func (w *goWorker) handle(ctx context.Context, s *shards.Shard) error {
