@@ -33,7 +33,7 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	if err := shards.Run(ctx, shards.Config{Group: "archive", Count: 4}, handler); err != nil {
+	if err := shards.Run(ctx, shards.Config{Group: "archive", Count: 4, Lag: lag(url)}, handler); err != nil {
 		log.Fatal(err)
 	}
 }

@@ -3,6 +3,7 @@ CREATE TABLE outbox (
     id      bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
     key     text NOT NULL,
     payload jsonb NOT NULL,
+    created timestamptz NOT NULL DEFAULT now(),
     hash    int GENERATED ALWAYS AS (('x' || left(md5(key), 7))::bit(28)::int) STORED
 );
 

@@ -6,7 +6,9 @@ import select
 import threading
 import time
 import urllib.request
+from collections.abc import Sequence
 from contextlib import closing
+from datetime import timedelta
 from typing import Any
 
 import psycopg2
@@ -18,6 +20,8 @@ TAKE_BATCH = """WITH batch AS (
     DELETE FROM outbox WHERE id IN (SELECT id FROM outbox WHERE hash %% %s = %s ORDER BY id LIMIT 100)
     RETURNING id, key, payload
 ) SELECT count(*), jsonb_agg(batch ORDER BY id)::text FROM batch"""
+OLDEST_EVENTS = """SELECT number, now() - min(created)
+FROM unnest(%s::int[], %s::int[]) AS shard(number, count) JOIN outbox ON hash %% count = number GROUP BY number"""
 
 db = weir.sql.Database(lambda: psycopg2.connect(os.environ["DATABASE_URL"], connect_timeout=2, tcp_user_timeout=5000))
 waker = weir.sql.Waker()
@@ -46,6 +50,14 @@ def receive(connection: Any) -> None:
             payload = connection.notifies.pop().payload
             if payload.isdecimal():
                 waker.wake(int(payload))
+
+
+def measure_lag(shards: Sequence[weir.Assignment]) -> dict[int, timedelta]:
+    """Has a connection of its own, which busy shards cannot take away."""
+    with closing(psycopg2.connect(os.environ["DATABASE_URL"], connect_timeout=2, tcp_user_timeout=5000)) as link:
+        cursor = link.cursor()
+        cursor.execute(OLDEST_EVENTS, ([shard.keys.number for shard in shards], [shard.count for shard in shards]))
+        return dict(cursor.fetchall())
 
 
 def publish(events: str) -> None:
@@ -77,4 +89,5 @@ if __name__ == "__main__":
     place = {"host": os.environ.get("NODE_NAME"), "zone": os.environ.get("ZONE")}
     labels = {label: value for label, value in place.items() if value}
     threading.Thread(target=listen, daemon=True).start()
-    weir.run(weir.Config(group="outbox", count=16, resizable=True, labels=labels), handle)
+    lag = weir.Lag(measure_lag, limit=60)
+    weir.run(weir.Config(group="outbox", count=16, resizable=True, labels=labels, lag=lag), handle)
