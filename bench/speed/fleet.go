@@ -32,6 +32,7 @@ type fleet struct {
 	store                tokenStore
 	// handlers has the *shards.Shard of each running handler as its keys.
 	handlers sync.Map
+	lag      shards.Lag
 }
 
 // withFleet ends the workers after use. It kills the servers first, which spares everyone thousands of goodbyes.
@@ -52,7 +53,7 @@ func (b *bench) withFleet(ctx context.Context, use func(context.Context, *fleet)
 func (f *fleet) start(ctx context.Context, process *shards.Process, group string, count int) {
 	config := shards.Config{
 		Group: group, Count: count, Name: strconv.FormatUint(f.requests.Add(1), 10), Servers: f.addresses,
-		Process: process, LockDir: shards.NoLockDir, Logger: hclog.NewNullLogger(),
+		Process: process, LockDir: shards.NoLockDir, Logger: hclog.NewNullLogger(), Lag: f.lag,
 		TLS: shards.TLSFiles(f.certificate(group, identity.Worker)),
 		// The default would end the benchmark when thousands of workers, stopping together, starve a handler.
 		Abort: func(err error) { f.failed.CompareAndSwap(nil, &err) },

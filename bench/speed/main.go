@@ -37,6 +37,7 @@ var workloads = []workload{
 	{"many-shards", weirManyShards, nil},
 	{"million-shards", weirMillionShards, nil},
 	{"groups", weirGroups, nil},
+	{"lag", weirLag, nil},
 	{"fleet", weirFleet, etcdFleet},
 	{"restart", weirRestart, etcdRestart},
 	{"watch", weirWatch, nil},
