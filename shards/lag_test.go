@@ -3,6 +3,7 @@ package shards_test
 import (
 	"context"
 	"errors"
+	"math"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/shardstest"
 )
@@ -95,6 +97,26 @@ func TestAMoveKeepsALagAndItsSeverity(t *testing.T) {
 		g := groupAfter(t, c, 2*time.Second)
 		require.Equal(t, "stalled", g.GetHealth())
 		require.Equal(t, weirv1.Severity_SEVERITY_ACTION_REQUIRED, g.GetConcerns()[0].GetSeverity())
+	})
+}
+
+func TestHealthIsUnknownUntilANewOwnerHasMeasuredTheLag(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *shardstest.Cluster) {
+		var m meter
+		m.set(func(ctx context.Context) (lags, error) {
+			_ = clock.Sleep(ctx, clock.SystemTimers{}, 3*time.Second)
+			return lags{"1": math.MaxInt64}, nil
+		})
+		c.Start(m.config(2), idle)
+		c.Owner("g", "1")
+		successor := c.Start(m.config(2), idle)
+		require.Equal(t, "degraded", groupAfter(t, c, 10*time.Second).GetHealth())
+		require.NotContains(t, status(t, c, "1").GetDetail(), "-", "the lag has overflowed")
+		c.Move("1", successor)
+		g := groupAfter(t, c, 2*time.Second)
+		require.Equal(t, "unknown", g.GetHealth())
+		require.Nil(t, g.GetLag(), "the lag of the other shard is not that of the group")
+		require.Equal(t, "degraded", groupAfter(t, c, 3*time.Second).GetHealth())
 	})
 }
 

@@ -98,7 +98,8 @@ type Group struct {
 	// Number of live nodes that have joined the group and that the leader hears. Not set in watches.
 	Workers uint32 `protobuf:"varint,10,opt,name=workers,proto3" json:"workers,omitempty"`
 	// "ok", "degraded" (some shards or workers have a problem), "stalled" (no shard works), "paused" or "removing". A follower, and
-	// a new leader until it has heard the workers, return "unknown" instead of "ok". Not set in watches.
+	// a new leader until it has heard the workers, return "unknown" instead of "ok". So does the leader until a shard's new owner has
+	// measured its lag. Not set in watches.
 	Health string `protobuf:"bytes,11,opt,name=health,proto3" json:"health,omitempty"`
 	// The causes of that health, at most one for each reason code. Not set in watches.
 	Concerns []*Concern `protobuf:"bytes,12,rep,name=concerns,proto3" json:"concerns,omitempty"`

@@ -21,7 +21,8 @@ const (
 	Stalled  State = "stalled"  // no shard works
 	Paused   State = "paused"
 	Removing State = "removing"
-	// Unknown replaces OK on a server that has not heard the shards' workers: a follower, or a leader that has just been elected.
+	// Unknown replaces OK on a server that has not heard the shards' workers: a follower, or a leader that has just been elected. It
+	// also does so until a shard's new owner has measured its lag.
 	Unknown State = "unknown"
 )
 
@@ -127,16 +128,18 @@ func (e *Evaluator) Evaluate() Health {
 	h := Health{
 		Shards: c.shards, Running: c.working, Workers: e.countWorkers((*worker).heard),
 		Parked: c.parked.count, Failing: c.failing.count + c.quarantined, Unowned: c.unowned.count + c.excess.count, Stalled: c.stalled.count,
-		Idle: e.idleWorkers(), Lag: c.lag,
+		Idle: e.idleWorkers(),
 	}
 	h.WatchedBy, h.Unwatched = e.watchers()
+	lag, awaitsLag := c.groupLag(h.WatchedBy)
+	h.Lag = lag
 	h.Findings = e.withRejections(slices.Concat(e.findings(&c), e.Stragglers(), e.ineligibleWorkers()))
 	switch {
 	case e.group.Status == fsm.ChangefeedIsRemoving:
 		h.State = Removing
 	case e.group.Status != fsm.ChangefeedRunning:
 		h.State = Paused
-	case len(h.Findings) == 0 && (c.awaited > 0 || h.Shards > 0 && h.Workers == 0):
+	case len(h.Findings) == 0 && (c.awaited > 0 || awaitsLag || h.Shards > 0 && h.Workers == 0):
 		h.State = Unknown
 	case len(h.Findings) == 0:
 		h.State = OK

@@ -38,7 +38,8 @@ type census struct {
 	catching             tally
 	caught               string // the oldest warning
 
-	lag *Lag
+	lag        *Lag // the highest
+	unmeasured int
 }
 
 func (c *census) isMost(t *tally) bool { return t.count > max(c.shards/2, 1) }

@@ -27,7 +27,11 @@ type Lag struct {
 // noteLag keeps the highest lag. That of a silent worker is left out, because it has stopped growing while the real one has not.
 func (e *Evaluator) noteLag(c *census, t fsm.Table, row fsm.Dispatcher) {
 	p, w := e.reportOf(row), e.workerOf[row.Incarnation]
-	if !p.HasShardLag || !w.heard() || (c.lag != nil && p.ShardLagMS <= c.lag.LagMS) {
+	if !p.HasShardLag || !w.heard() {
+		c.unmeasured++
+		return
+	}
+	if c.lag != nil && p.ShardLagMS <= c.lag.LagMS {
 		return
 	}
 	c.lag = &Lag{Shard: t.Name, LagMS: p.ShardLagMS}
@@ -36,12 +40,30 @@ func (e *Evaluator) noteLag(c *census, t fsm.Table, row fsm.Dispatcher) {
 	}
 }
 
-// watchers returns what watches all of the group's shards, and a sentence if that would miss a handler that does no work. Standbys
-// are left out, because they have had no occasion to use a database.
+// groupLag returns the highest lag, and whether some shard's lag is awaited, as after a move. That shard may be the one that lags, so
+// the highest of the others is then given only if it is beyond its limit already.
+func (c *census) groupLag(watchedBy []string) (lag *Lag, awaited bool) {
+	awaited = c.unmeasured > 0 && slices.Contains(watchedBy, byLag)
+	if awaited && c.lag != nil && c.lag.LagMS <= c.lag.LimitMS {
+		return nil, true
+	}
+	return c.lag, awaited
+}
+
+// owners returns the heard workers that have shards. Standbys have had no occasion to use a database, so they count only while no
+// worker has a shard.
+func (e *Evaluator) owners() []*worker {
+	heard := slices.DeleteFunc(slices.Clone(e.workers), func(w *worker) bool { return !w.heard() })
+	owners := slices.DeleteFunc(slices.Clone(heard), func(w *worker) bool { return e.View.Load(w.Incarnation).Placements == 0 })
+	if len(owners) == 0 {
+		return heard
+	}
+	return owners
+}
+
+// watchers returns what watches all of the group's shards, and a sentence if that would miss a handler that does no work.
 func (e *Evaluator) watchers() (watchedBy []string, unwatched string) {
-	owners := slices.DeleteFunc(slices.Clone(e.workers), func(w *worker) bool {
-		return !w.heard() || e.View.Load(w.Incarnation).Placements == 0
-	})
+	owners := e.owners()
 	if e.Progress == nil || len(owners) == 0 {
 		return nil, ""
 	}
@@ -52,7 +74,7 @@ func (e *Evaluator) watchers() (watchedBy []string, unwatched string) {
 	}
 	switch {
 	case slices.ContainsFunc(owners, (*worker).missesIdleHandlers):
-		unwatched = "Nothing would notice a handler that does no work; set a lag or a progress deadline, or a health check in weir run."
+		unwatched = "Nothing would notice a handler that runs without doing its work; set a lag, or a health check in weir run."
 	case slices.ContainsFunc(owners, func(w *worker) bool { return w.Watchers == nil && !w.HasTraffic }):
 		unwatched = "Some workers do not say whether they would notice a handler that does no work; upgrade their library."
 	}
@@ -76,8 +98,11 @@ func (w *worker) watchedBy() []string {
 	return names
 }
 
-// missesIdleHandlers reports whether the worker is known to watch nothing but its lease and its transactions. Those show only errors,
-// and a handler can do nothing without any.
+// missesIdleHandlers reports whether the worker is known to have nothing that notices a handler without work. Transactions show only
+// errors, and their commits count as progress, even empty ones, so beside them a deadline shows only a hang.
 func (w *worker) missesIdleHandlers() bool {
-	return w.Watchers != nil && !w.HasTraffic && w.Watchers.ProgressDeadlineMS == 0 && w.Watchers.LagLimitMS == 0
+	if w.Watchers == nil || w.HasTraffic || w.Watchers.LagLimitMS > 0 {
+		return false
+	}
+	return w.Watchers.ProgressDeadlineMS == 0 || w.Watchers.Transactions
 }

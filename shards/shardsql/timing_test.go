@@ -412,6 +412,9 @@ func TestIdlePollMeetsTheProgressDeadline(t *testing.T) {
 		defer cancel()
 		require.NoError(t, s.pool.Poll(polling, s.shard, func(context.Context, fakeTx) (int, error) { return 0, nil }, PollInterval(time.Hour)))
 		require.NoError(t, context.Cause(ctx))
+		group, err := s.cluster.Client().Group(t.Context(), "g", nil)
+		require.NoError(t, err)
+		require.Contains(t, group.GetUnwatched(), "Nothing would notice", "empty polls meet the deadline")
 	})
 }
 

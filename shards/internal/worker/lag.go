@@ -19,6 +19,8 @@ const (
 	lagPause = time.Second
 	// maxHungMeasurements bounds the goroutines of a function that ignores its context.
 	maxHungMeasurements = 8
+	// maxLag leaves room for arithmetic. The age of a zero time.Time is the largest Duration.
+	maxLag = 9e9 * time.Second
 )
 
 // MeasureFunc returns the lags of shards by their names. A shard that is missing has no work waiting.
@@ -102,7 +104,7 @@ func (w *Worker) measureLag(ctx context.Context) {
 		if err != nil {
 			s.failLag(err, began, now)
 		} else {
-			s.setLag(max(lags[s.Work().Shard], 0), now)
+			s.setLag(min(max(lags[s.Work().Shard], 0), maxLag), now)
 		}
 	}
 }
