@@ -13,8 +13,8 @@ import (
 // A worker can send a warning in place of a stall, as the Python package does for a session's uncommitted writes. Such a shard counts
 // as working, but its group is not ok.
 
-func (e *Evaluator) countCatching(c *census, t fsm.Table, row fsm.Dispatcher) {
-	if p := e.reportOf(row); p.StallReason == session.ReasonErrorsCaught {
+func (e *Evaluator) countCatching(c *census, t fsm.Table, row fsm.Dispatcher, p *session.Progress) {
+	if p.StallReason == session.ReasonErrorsCaught {
 		c.catching.add(t, row, e.before(time.Duration(p.StateAgeMS)*time.Millisecond))
 		if c.catching.row.ID == row.ID {
 			c.caught = fsm.DisplayText(p.StallDetail)

@@ -75,11 +75,11 @@ func (t *tally) addByCrashes(table fsm.Table, row fsm.Dispatcher, strikes int) {
 
 // Working is the definition of a working shard. Its worker has reported it running, still sends heartbeats, and reports no stall.
 // A shard that keeps failing right after its start does not work just because it has been started again.
-func (e *Evaluator) Working(row fsm.Dispatcher) bool {
-	if row.Phase != fsm.Running || !e.heard(row.Incarnation) {
-		return false
-	}
-	if p := e.reportOf(row); p.Stalled() {
+func (e *Evaluator) Working(row fsm.Dispatcher) bool { return e.works(row, new(e.reportOf(row))) }
+
+// works is Working for a caller that has the shard's report already. Looking it up is much of the cost of a large group's health.
+func (e *Evaluator) works(row fsm.Dispatcher, report *session.Progress) bool {
+	if row.Phase != fsm.Running || !e.heard(row.Incarnation) || report.Stalled() {
 		return false
 	}
 	return row.Failures < 2 || e.meta.TimeMS-row.PhaseMS >= fsm.QuickFailureMS || e.View.QuickFailures(row) < 2
@@ -101,11 +101,12 @@ func (e *Evaluator) count() (c census) {
 	full := e.full()
 	for t, row := range e.View.Shards(e.group.ID) {
 		c.shards++
-		e.noteLag(&c, t, row)
-		working := e.Working(row)
+		report := e.reportOf(row)
+		e.noteLag(&c, t, row, &report)
+		working := e.works(row, &report)
 		if working {
 			c.working++
-			e.countCatching(&c, t, row)
+			e.countCatching(&c, t, row, &report)
 		}
 		crashes := e.crashes.Of(row, e.heard(row.Incarnation))
 		if e.isStruck(crashes) {

@@ -3,6 +3,7 @@ package grouphealth
 import (
 	"slices"
 
+	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
 )
 
@@ -25,8 +26,8 @@ type Lag struct {
 }
 
 // noteLag keeps the highest lag. That of a silent worker is left out, because it has stopped growing while the real one has not.
-func (e *Evaluator) noteLag(c *census, t fsm.Table, row fsm.Dispatcher) {
-	p, w := e.reportOf(row), e.workerOf[row.Incarnation]
+func (e *Evaluator) noteLag(c *census, t fsm.Table, row fsm.Dispatcher, p *session.Progress) {
+	w := e.workerOf[row.Incarnation]
 	if !p.HasShardLag || !w.heard() {
 		c.unmeasured++
 		return
