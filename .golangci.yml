@@ -548,8 +548,12 @@ linters:
           files:
             - "${base-path}/shards/*.go"
             - "${base-path}/shards/**/*.go"
+            - "!${base-path}/shards/shardmysql/*.go"
+            - "!${base-path}/shards/shardpgx/*.go"
             - "!$test"
           deny:
+            - {pkg: github.com/weir-project/weir/shards/shardmysql, desc: it links a driver}
+            - {pkg: github.com/weir-project/weir/shards/shardpgx, desc: it links a driver}
             - {pkg: github.com/go-sql-driver/mysql, desc: an application chooses its own driver}
             - {pkg: github.com/jackc, desc: an application chooses its own driver}
             - {pkg: github.com/lib/pq, desc: an application chooses its own driver}

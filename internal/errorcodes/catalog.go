@@ -618,7 +618,7 @@ var catalog = []section{
 		},
 		{
 			"SHARD_TX_ENDED",
-			"Python code used a cursor or connection after its block, Django wrote outside one, or a Go function sent `COMMIT` or `ROLLBACK` to PostgreSQL.",
+			"Python code used a cursor or connection after its block, Django wrote outside one, or a Go function tried to commit or roll back.",
 			"Run statements only [inside the transaction](shards/python.md#when-a-transaction-ends-early), and let Weir end it.",
 		},
 		{

@@ -36,7 +36,7 @@ type call struct {
 
 // attempt holds the facts that decide, together with its error, whether a failed attempt is retried.
 type attempt struct {
-	called         bool // the function was called
+	called         bool // the function was called, and the hold has not failed afterwards
 	took           time.Duration
 	lostConnection bool
 }
@@ -133,7 +133,7 @@ func (c *call) attempt(onConn bool, begin beginFunc) (err error) {
 		ctx, cancel = context.WithCancel(ctx)
 		defer cancel()
 	}
-	t, err := c.supervisor.begin(ctx, begin, c.link.conn)
+	t, err := c.supervisor.begin(c.claim.owner.Load().Beginning(ctx), begin, c.link.conn)
 	if err != nil {
 		return err
 	}
@@ -143,7 +143,16 @@ func (c *call) attempt(onConn bool, begin beginFunc) (err error) {
 // fenced runs and ends a transaction. If the fence rejects it, the reason is read afterwards, which keeps the usual case short.
 func (c *call) fenced(t transaction) error {
 	owner := c.claim.owner.Load()
-	err := c.guarded(owner.Guard(t.Tx, c.mode), t)
+	guard := owner.Guard(t.Tx, c.mode)
+	err := c.guarded(guard, t)
+	// Once the call has run out of time, the supervisor rolls back, which a connection would blame on the function.
+	if watch, ok := guard.(*sqlfence.Watch); ok && err != nil && c.supervisor.lasting.Err() == nil {
+		var holdFailed bool
+		holdFailed, err = watch.Explain(err)
+		if holdFailed {
+			c.last = attempt{}
+		}
+	}
 	if c.last.called {
 		return err
 	}

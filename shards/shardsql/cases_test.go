@@ -16,11 +16,13 @@ type fenceCase struct {
 	where func(setup) bool
 	// event is nil in the cases that also pause the claim.
 	event event
-	// want matches the event's error, to show that the injection works.
+	// first replaces the first write, and writes that row too.
+	first event
+	// want matches the errors of both, to show that the injection works.
 	want string
 	// commitsEarly selects the setups in which the event commits the first row. The fence can then only keep that from being stale.
 	commitsEarly func(setup) bool
-	// unnoticed is set if no client can see that commit, and so Python too runs the later statements.
+	// unnoticed is set if Python cannot see that commit, and so runs the later statements.
 	unnoticed bool
 	// rewinds is set for a rollback after which a library starts over, so that only the second row commits.
 	rewinds bool
@@ -50,13 +52,15 @@ func withDriver(names ...string) func(setup) bool {
 	return func(s setup) bool { return slices.Contains(names, s.client.driver) }
 }
 
-func onServer(s setup) bool     { return !s.isSQLite() }
-func inPython(s setup) bool     { return s.client.python }
-func inGo(s setup) bool         { return !s.client.python }
-func goOnPostgres(s setup) bool { return inGo(s) && s.isPostgres() }
-func inSession(s setup) bool    { return s.client.layer == "session" }
-func inSQLAlchemy(s setup) bool { return inSession(s) || s.client.layer == "connection" }
-func inDjango(s setup) bool     { return s.client.layer == "django" }
+func onServer(s setup) bool          { return !s.isSQLite() }
+func inPython(s setup) bool          { return s.client.python }
+func isWrapped(s setup) bool         { return s.wrapped }
+func wrappedPgx(s setup) bool        { return s.wrapped && s.client.layer == "pgx" }
+func inPlainGo(s setup) bool         { return !s.client.python && !s.wrapped }
+func plainGoOnPostgres(s setup) bool { return inPlainGo(s) && s.isPostgres() }
+func inSession(s setup) bool         { return s.client.layer == "session" }
+func inSQLAlchemy(s setup) bool      { return inSession(s) || s.client.layer == "connection" }
+func inDjango(s setup) bool          { return s.client.layer == "django" }
 
 // fenceCases is the conformance table of both languages. calls names the actions of sdk/python/tests/fence_owner.py.
 var fenceCases = []fenceCase{
@@ -66,6 +70,19 @@ var fenceCases = []fenceCase{
 	{name: "takeover from Go", where: inPython, stale: &standard, event: statements()},
 	{name: "takeover by Go", where: inPython, successor: &standard, event: statements()},
 	{name: "takeover from 0.3.0", stale: &release030, event: statements()},
+
+	// A wrapped connection may send the hold with the first statement.
+	{name: "first an argument", where: isWrapped, first: calls("argument"), event: statements()},
+	{name: "first a query", where: isWrapped, first: calls("query", "argument"), event: statements()},
+	{name: "first a prepared statement", where: isWrapped, first: calls("prepared"), event: statements()},
+	{name: "first a batch", where: wrappedPgx, first: calls("batch"), event: statements()},
+	{name: "first a copy", where: wrappedPgx, first: calls("copy"), event: statements()},
+	{name: "first a savepoint", where: isWrapped, first: statements("SAVEPOINT s", writeRow, "ROLLBACK TO s", writeRow), event: statements()},
+	{name: "first an error", where: isWrapped, want: "42703|1054", first: calls("bad query", "argument"), event: statements()},
+	{
+		name: "first SET TRANSACTION", where: isWrapped, want: "25001",
+		first: statements("SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED", writeRow), event: statements(),
+	},
 
 	// An administrator changes the database.
 	{name: "replaced table", where: onServer, before: replaceTable, event: statements()},
@@ -90,26 +107,26 @@ var fenceCases = []fenceCase{
 		event: sequence(statements("SET innodb_lock_wait_timeout = 0"), whileLocked(lockSecond)), // MySQL raises that to one second
 	},
 	{name: "canceled", where: setup.isMySQL, want: "1317", event: statements("KILL QUERY CONNECTION_ID()")},
-	{name: "deadlock and DDL", where: setup.isMySQL, want: "1213", commitsEarly: inGo, event: deadlock("DROP TABLE IF EXISTS missing")},
-	{name: "deadlock and autocommit", where: setup.isMySQL, want: "1213", commitsEarly: inGo, event: deadlock("SET autocommit = 1")},
+	{name: "deadlock and DDL", where: setup.isMySQL, want: "1213", commitsEarly: inPlainGo, event: deadlock("DROP TABLE IF EXISTS missing")},
+	{name: "deadlock and autocommit", where: setup.isMySQL, want: "1213", commitsEarly: inPlainGo, event: deadlock("SET autocommit = 1")},
 	{name: "or rollback", where: setup.isSQLite, want: "UNIQUE", event: statements(orRollback)},
 	{name: "raise", where: setup.isSQLite, want: "raised", event: statements("DELETE FROM accounts")},
 	{name: "disk full", where: setup.isSQLite, want: "full", event: statements("PRAGMA max_page_count = 100", "INSERT INTO ballast VALUES (zeroblob(1000000))")},
 	{name: "interrupt", where: setup.isSQLite, want: "deadline|interrupt", event: interrupt},
 
 	// The application ends the transaction with SQL.
-	{name: "COMMIT", commitsEarly: inGo, unfenced: goOnPostgres, event: statements("COMMIT")},
-	{name: "ROLLBACK", unfenced: goOnPostgres, event: statements("/* undo */ rollback")},
-	{name: "ROLLBACK in a script", where: setup.isPostgres, unfenced: inGo, event: statements("SELECT ';'; ROLLBACK; " + writeRow)},
-	{name: "chain", where: onServer, commitsEarly: inGo, unfenced: goOnPostgres, event: statements("ROLLBACK AND CHAIN", writeRow, "COMMIT")},
-	{name: "BEGIN", where: setup.isMySQL, commitsEarly: inGo, event: statements("BEGIN")},
+	{name: "COMMIT", commitsEarly: inPlainGo, unfenced: plainGoOnPostgres, event: statements("COMMIT")},
+	{name: "ROLLBACK", unfenced: plainGoOnPostgres, event: statements("/* undo */ rollback")},
+	{name: "ROLLBACK in a script", where: setup.isPostgres, unfenced: inPlainGo, event: statements("SELECT ';'; ROLLBACK; " + writeRow)},
+	{name: "chain", where: onServer, commitsEarly: inPlainGo, unfenced: plainGoOnPostgres, event: statements("ROLLBACK AND CHAIN", writeRow, "COMMIT")},
+	{name: "BEGIN", where: setup.isMySQL, commitsEarly: inPlainGo, event: statements("BEGIN")},
 	{name: "DDL", where: setup.isMySQL, commitsEarly: setup.isMySQL, event: statements("DROP TABLE IF EXISTS missing")},
 	{name: "failed DDL", where: setup.isMySQL, want: "1051", commitsEarly: setup.isMySQL, event: statements("DROP TABLE missing")},
 	{name: "procedure", where: setup.isMySQL, commitsEarly: setup.isMySQL, unnoticed: true, event: statements("CALL begin_again()")},
 	{name: "SET autocommit", where: setup.isMySQL, commitsEarly: setup.isMySQL, event: statements("SET autocommit = 1")},
 
 	// The application ends it through the driver.
-	{name: "commit method", commitsEarly: inGo, event: calls("commit")},
+	{name: "commit method", commitsEarly: inPlainGo, event: calls("commit")},
 	{name: "rollback method", rewinds: true, event: calls("rollback")},
 	{name: "with connection", where: inPython, event: calls("with connection")},
 	{name: "autocommit", where: inPython, rewinds: true, event: calls("rollback", "autocommit")},

@@ -71,7 +71,7 @@ func (c *claim) complete(ctx context.Context, l *link) error {
 	owner := &sqlfence.Owner{
 		Keys: sqlfence.Keys{Shard: work.Shard, Modulus: uint64(work.ShardCount)}, Token: uint64(c.shard.Epoch()), Dialect: l.dialect(),
 		Cluster: c.shard.Incarnation().Cluster, Group: work.Group, Worker: string(c.shard.Worker().Name),
-		CachesStatements: sqlfence.IsPgx(l.db.Driver()), ForbidDDL: c.shard.Worker().ForbidDDL,
+		CachesStatements: sqlfence.IsPgx(l.db.Driver()), Wrapped: l.probe.Wrapped.Load(), ForbidDDL: c.shard.Worker().ForbidDDL,
 	}
 	type slotsKey struct{}
 	owner.Slots, _ = loadOrCreate(c.shard.Claims(), slotsKey{}, func() *sqlfence.Slots { return &sqlfence.Slots{} })
@@ -132,7 +132,7 @@ func (c *claim) try(ctx context.Context, l *link, owner *sqlfence.Owner, sweep *
 			found, err := c.step(ctx, claimer, sweep)
 			blocker = found.Description
 			if err == nil && blocker == "" {
-				return c.useFunctions(ctx, l, claimer)
+				return c.prepareHolds(ctx, l, claimer)
 			}
 			if err != nil || !found.Ending || c.age() >= until {
 				return err
@@ -143,8 +143,8 @@ func (c *claim) try(ctx context.Context, l *link, owner *sqlfence.Owner, sweep *
 	return blocker, err
 }
 
-func (c *claim) useFunctions(ctx context.Context, l *link, claimer sqlfence.Claimer) error {
-	obstacle, err := claimer.UseFunctions(ctx)
+func (c *claim) prepareHolds(ctx context.Context, l *link, claimer sqlfence.Claimer) error {
+	obstacle, err := claimer.PrepareHolds(ctx)
 	if obstacle != "" && !l.warned.Swap(true) {
 		c.shard.Log().Warn("the fence's functions are missing or outdated, so each transaction locks a row and writes WAL; "+
 			"apply the output of: weir sql ddl postgresql", "table", sqlfence.Table, "cause", obstacle)

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/shards"
+	"github.com/weir-project/weir/shards/shardpgx"
 	"github.com/weir-project/weir/shards/shardsql"
 )
 
@@ -45,8 +46,30 @@ func (tx fencedTx) exec(statement string) error {
 	return tx.send(context.Background(), statement)
 }
 
-func standardTx(tx *sql.Tx, s *shards.Shard) fencedTx {
-	methods := map[string]func() error{"commit": tx.Commit, "rollback": tx.Rollback}
+func errorOf[T any](_ T, err error) error { return err }
+
+func (on target) parameter() string {
+	if on.isPostgres() {
+		return "$1"
+	}
+	return "?"
+}
+
+func (r *rig) standardTx(tx *sql.Tx, s *shards.Shard) fencedTx {
+	write := "INSERT INTO writes VALUES (" + r.parameter() + ")"
+	methods := map[string]func() error{
+		"commit": tx.Commit, "rollback": tx.Rollback,
+		"argument":  func() error { return errorOf(tx.Exec(write, s.Token())) },
+		"query":     func() error { return tx.QueryRow("SELECT count(*) FROM ballast").Scan(new(int)) },
+		"bad query": func() error { return tx.QueryRow("SELECT missing").Scan(new(int)) },
+		"prepared": func() error {
+			prepared, err := tx.Prepare(write)
+			if err != nil {
+				return err
+			}
+			return errors.Join(errorOf(prepared.Exec(s.Token())), prepared.Close())
+		},
+	}
 	return fencedTx{
 		shard: s,
 		call:  func(action string) error { return methods[action]() },
@@ -65,6 +88,11 @@ var (
 )
 
 func (r *rig) pausable(reach func(string)) *sql.DB {
+	if r.wrapped { // its round trips are not the calls of the driver
+		distant := *r
+		distant.at, distant.parameters = r.relayed(reach), r.parameters+r.ownerParameters
+		return distant.pool(1)
+	}
 	return r.intercepted(func(statement string, send func() error) error {
 		reach("before " + statement)
 		defer reach("after " + statement)
@@ -83,23 +111,58 @@ func (on target) options() []shardsql.Option {
 func openStandard(r *rig, reach func(string)) transactor {
 	db := r.pausable(reach)
 	return func(s *shards.Shard, fn func(fencedTx)) error {
+		if r.wrapped && r.isMySQL() { // the session leaves the fence now, and not at some point of a later transaction
+			defer func() { _, _ = db.Exec("DO 0") }()
+		}
 		return shardsql.Do(r.t.Context(), db, s, func(_ context.Context, tx *sql.Tx) error {
-			fn(standardTx(tx, s))
+			fn(r.standardTx(tx, s))
 			return nil
 		}, r.options()...)
 	}
 }
 
 func openAdapter(r *rig, reach func(string)) transactor {
-	return inPool(r, adapted(r.pausable(reach)), standardTx)
+	return inPool(r, adapted(r.pausable(reach)), r.standardTx)
+}
+
+func (r *rig) nativePool(url string) *pgxpool.Pool {
+	open := pgxpool.New
+	if r.wrapped {
+		open = shardpgx.NewPool
+	}
+	native, err := open(r.t.Context(), url+r.parameters+"&pool_max_conns=1")
+	require.NoError(r.t, err)
+	r.t.Cleanup(native.Close)
+	return native
+}
+
+func pgxActions(tx pgx.Tx, s *shards.Shard) map[string]func(context.Context) error {
+	const write = "INSERT INTO writes VALUES ($1)"
+	return map[string]func(context.Context) error{
+		"commit": tx.Commit, "rollback": tx.Rollback,
+		"argument": func(ctx context.Context) error { return errorOf(tx.Exec(ctx, write, s.Token())) },
+		"query": func(ctx context.Context) error {
+			return tx.QueryRow(ctx, "SELECT count(*) FROM ballast").Scan(new(int))
+		},
+		"bad query": func(ctx context.Context) error { return tx.QueryRow(ctx, "SELECT missing").Scan(new(int)) },
+		"prepared": func(ctx context.Context) error {
+			return errors.Join(errorOf(tx.Prepare(ctx, "w", write)), errorOf(tx.Exec(ctx, "w", s.Token())), tx.Conn().Deallocate(ctx, "w"))
+		},
+		"batch": func(ctx context.Context) error {
+			var batch pgx.Batch
+			batch.Queue(write, s.Token())
+			return tx.SendBatch(ctx, &batch).Close()
+		},
+		"copy": func(ctx context.Context) error {
+			return errorOf(tx.Conn().PgConn().CopyFrom(ctx, strings.NewReader(fmt.Sprintln(s.Token())), "COPY writes FROM STDIN"))
+		},
+	}
 }
 
 func openPgx(r *rig, reach func(string)) transactor {
-	native, err := pgxpool.New(r.t.Context(), r.relayed(reach).URL()+r.parameters+"&pool_max_conns=1")
-	require.NoError(r.t, err)
-	r.t.Cleanup(native.Close)
+	native := r.nativePool(r.relayed(reach).URL())
 	return inPool(r, shardsql.Pgx(stdlib.OpenDBFromPool(native), native.Begin), func(tx pgx.Tx, s *shards.Shard) fencedTx {
-		methods := map[string]func(context.Context) error{"commit": tx.Commit, "rollback": tx.Rollback}
+		methods := pgxActions(tx, s)
 		return fencedTx{
 			shard: s,
 			call:  func(action string) error { return methods[action](r.t.Context()) },
@@ -131,7 +194,7 @@ func openRelease030(r *rig, reach func(string)) transactor {
 			owners[s] = oldOwner{db: db, guard: r.claimAsOldRelease(claims, s).guard}
 		}
 		return owners[s].tx(func(tx *sql.Tx) error {
-			fn(standardTx(tx, s))
+			fn(r.standardTx(tx, s))
 			return nil
 		})
 	}

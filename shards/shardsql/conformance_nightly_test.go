@@ -10,7 +10,16 @@ import (
 
 func TestEverySetupOfGo(t *testing.T) {
 	noAutocommit := target{name: "mariadb-without-autocommit", kind: mariadb.kind, ownerParameters: "autocommit=0"}
-	conform(t, slices.Concat(setupsOf(standard, noAutocommit), setupsOf(adapter, targets...), setupsOf(nativePgx, postgres18, pooled)))
+	conform(t, slices.Concat(setupsOf(standard, noAutocommit, noAutocommit.wrap()), setupsOf(adapter, targets...), setupsOf(nativePgx, postgres18, pooled)))
+}
+
+func TestEverySetupOfWrappedConnections(t *testing.T) {
+	setups := slices.Concat(setupsOf(standard, postgres18.wrap(), pooled.wrap()), setupsOf(nativePgx, postgres15.wrap()))
+	for _, mode := range []string{"cache_describe", "describe_exec", "simple_protocol"} {
+		on := target{name: mode, kind: postgres18.kind, parameters: "&default_query_exec_mode=" + mode}
+		setups = append(setups, setup{on.wrap(), nativePgx})
+	}
+	conform(t, setups)
 }
 
 func TestEverySetupOfPython(t *testing.T) {
@@ -47,23 +56,25 @@ func TestEverySetupOfDjango(t *testing.T) {
 		setupsOf(python.client("sqlite3", "django"), sqliteFile)))
 }
 
-// variations returns the servers at their other isolation levels, and with parallel transactions.
+// variations returns the servers at their other isolation levels, with parallel transactions, and with wrapped connections.
 func variations() (all []target) {
-	for _, on := range []target{postgres15, pooled} {
+	for _, on := range []target{postgres15, pooled, postgres15.wrap(), pooled.wrap()} {
 		all = append(all, on.withIsolation("repeatable read"), on.withIsolation("serializable"))
 	}
-	for _, on := range []target{mysql8, mariadb, mysql8.inParallel(), mariadb.inParallel()} {
+	for _, on := range []target{mysql8, mariadb, mysql8.inParallel(), mariadb.inParallel(), mysql8.wrap(), mariadb.wrap()} {
 		all = append(all, on.withIsolation("read committed"), on.withIsolation("serializable"))
 	}
-	return append(all, mysql8.inParallel(), mariadb.inParallel())
+	return append(all, mysql8.inParallel(), mariadb.inParallel(), mysql8.wrap())
 }
 
 func TestEverySetupOfIsolation(t *testing.T) {
 	python := newPythonPackage(t, repository)
 	for some := range slices.Chunk(variations(), 4) {
-		setups := setupsOf(standard, some...)
+		var setups []setup
 		for _, on := range some {
-			setups = append(setups, setup{on, python.client(on.pythonDriver(), "cursor")})
+			for _, own := range on.ownClients(python.client(on.pythonDriver(), "cursor")) {
+				setups = append(setups, setup{on, own})
+			}
 		}
 		conform(t, setups)
 	}
@@ -75,7 +86,7 @@ func TestEverySetupOfParallelOwnersBeforeRelease030(t *testing.T) {
 	python := newPythonPackage(t, repository).client("pymysql", "cursor")
 	var running sync.WaitGroup // the cases mostly wait
 	for _, on := range slices.DeleteFunc(variations(), func(on target) bool { return !on.parallel }) {
-		for _, own := range []client{standard, python} {
+		for _, own := range on.ownClients(python) {
 			running.Go(func() {
 				t.Run(on.name+"-"+own.driver, func(t *testing.T) {
 					checkCase(t, setup{on.outwaitedByRelease030(), own}, fenceCase{successor: &release030, event: statements()})

@@ -24,11 +24,12 @@ func TestConformance(t *testing.T) {
 	const wal = "&_pragma=journal_mode(wal)"
 	variants := []target{
 		{name: "sqlite-wal", parameters: wal},
-		{name: "sqlite-wrapped", opaque: true},
-		{name: "sqlite-wal-wrapped", parameters: wal, opaque: true},
+		{name: "sqlite-opaque", opaque: true},
+		{name: "sqlite-wal-opaque", parameters: wal, opaque: true},
 		mariadb.inParallel(),
+		mysql8.wrap(),
 	}
-	conform(t, slices.Concat(setupsOf(standard, targets...), setupsOf(standard, variants...), setupsOf(nativePgx, postgres15)))
+	conform(t, slices.Concat(setupsOf(standard, targets...), setupsOf(standard, variants...), setupsOf(nativePgx, postgres15, pooled.wrap())))
 }
 
 // The nightly run has the other combinations.
@@ -112,7 +113,7 @@ func checkCase(t *testing.T, s setup, c fenceCase) {
 	for o := range pauseEverywhere(t, s, c) {
 		require.False(t, o.isStale(), "stale write: %v", o)
 		switch {
-		case commitsEarly && inPython(s) && !c.unnoticed:
+		case commitsEarly && (s.wrapped || inPython(s) && !c.unnoticed):
 			require.Error(t, o.err, "%v", o)
 			require.LessOrEqual(t, o.written, 1, "a statement has followed the end of the transaction: %v", o)
 		case o.err == nil:
@@ -122,6 +123,7 @@ func checkCase(t *testing.T, s setup, c fenceCase) {
 		}
 		if o.paused == "" {
 			require.Regexp(t, c.want, o.eventError)
+			require.True(t, o.err == nil || c.first == nil || c.want != "", "%v", o)
 		}
 	}
 }

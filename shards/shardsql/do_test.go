@@ -87,6 +87,9 @@ func TestIdleFunctionIsToldOfTheTimeout(t *testing.T) {
 	each(t, servers, func(t *testing.T, r *rig) {
 		owned, _ := r.own("w", 1)
 		err := shardsql.Do(t.Context(), r.pool(1), owned[0], func(_ context.Context, tx *sql.Tx) error {
+			if err := insert(tx, owned[0]); err != nil {
+				return err
+			}
 			time.Sleep(time.Second)
 			r.exec("UPDATE weir_shard_fence SET session = ''") // waits until the server has ended the transaction
 			return insert(tx, owned[0])
@@ -155,7 +158,7 @@ func TestTransactionThatTheCallerHasBegun(t *testing.T) {
 // A connection that returned to the pool without autocommit would silently lose the application's next write.
 func TestConnectionsReturnToThePoolUnchanged(t *testing.T) {
 	noAutocommit := target{name: "mysql without autocommit", kind: database.MySQL, parameters: "autocommit=0"}
-	each(t, append([]target{noAutocommit}, targets...), func(t *testing.T, r *rig) {
+	each(t, append([]target{noAutocommit, noAutocommit.wrap()}, targets...), func(t *testing.T, r *rig) {
 		owned, _ := r.own("w", 1)
 		db := r.pool(1)
 		query := map[string]string{

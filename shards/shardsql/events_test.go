@@ -16,7 +16,7 @@ import (
 // event happens in the middle of a transaction. It ignores errors until its end, like the applications that the tests are about.
 type event func(*rig, fencedTx) error
 
-func (e event) in(r *rig, tx *sql.Tx) error { return e(r, standardTx(tx, nil)) }
+func (e event) in(r *rig, tx *sql.Tx) error { return e(r, r.standardTx(tx, nil)) }
 
 func sequence(events ...event) event {
 	return func(r *rig, tx fencedTx) (all error) {

@@ -78,7 +78,7 @@ func TestAnIdleConsumerTakesNoTransactionID(t *testing.T) {
 
 // No pause between statements reaches this point: the hold has its snapshot, and waits for a claim that then commits.
 func TestAHoldThatHasWaitedForAClaimIsRejected(t *testing.T) {
-	each(t, []target{postgres15, postgres18}, func(t *testing.T, r *rig) {
+	each(t, []target{postgres15, postgres18, postgres18.wrap()}, func(t *testing.T, r *rig) {
 		levels := []sql.IsolationLevel{sql.LevelReadUncommitted, sql.LevelReadCommitted, sql.LevelRepeatableRead, sql.LevelSerializable}
 		stale, owned := r.twoOwners(len(levels))
 		db := r.pool(1)
@@ -101,7 +101,7 @@ func TestAHoldThatHasWaitedForAClaimIsRejected(t *testing.T) {
 }
 
 func TestTheFenceOutlastsTheLossOfItsFunctions(t *testing.T) {
-	each(t, []target{postgres15}, func(t *testing.T, r *rig) {
+	each(t, []target{postgres15, postgres15.wrap()}, func(t *testing.T, r *rig) {
 		const triggers = "SELECT count(*) FROM pg_trigger WHERE tgname = 'weir_shard_exclude' AND tgenabled = 'A'"
 		stale, owned := r.twoOwners(4)
 		require.NoError(t, r.write(r.db, owned[0]))
@@ -214,7 +214,7 @@ func TestAReadOnlyTransactionFollowsTheClaimAndCannotWrite(t *testing.T) {
 
 // This stands for an administrator, and for a claim of an older release that can neither find nor terminate the session.
 func TestAnyOtherChangeOfTheOwnerRowWaitsForItsTransactions(t *testing.T) {
-	each(t, []target{postgres15, mariadb}, func(t *testing.T, r *rig) {
+	each(t, []target{postgres15, mariadb, mariadb.wrap()}, func(t *testing.T, r *rig) {
 		owned, _ := r.own("w", 1)
 		db := r.pool(1)
 		_, resume := r.pauseIn(owned[0], func(fn func(*sql.Tx) error) error {

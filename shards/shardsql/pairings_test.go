@@ -30,6 +30,19 @@ func (on target) inParallel() target {
 	return on
 }
 
+func (on target) wrap() target {
+	on.name, on.wrapped, on.parallel = on.name+"-wrapped", true, on.isMySQL()
+	return on
+}
+
+// ownClients returns the clients of this release that can use the target.
+func (on target) ownClients(python client) []client {
+	if on.wrapped {
+		return []client{standard}
+	}
+	return []client{standard, python}
+}
+
 func (on target) pythonDriver() string {
 	if on.isMySQL() {
 		return "pymysql"
@@ -43,7 +56,7 @@ func pairReleases(t *testing.T, list ...target) {
 	current, python040, python050 := newPythonPackage(t, repository), releasedPythonPackage(t, "0.4.0"), releasedPythonPackage(t, "0.5.0")
 	for _, on := range list {
 		release040, release050 := python040.client(on.pythonDriver(), "cursor"), python050.client(on.pythonDriver(), "cursor")
-		for _, own := range []client{standard, current.client(on.pythonDriver(), "cursor")} {
+		for _, own := range on.ownClients(current.client(on.pythonDriver(), "cursor")) {
 			pair(t, setup{on, own}, []fenceCase{
 				{name: "from 0.3.0", stale: &release030},
 				{name: "by 0.3.0", successor: &release030, where: func(s setup) bool { return !s.parallel }}, // see outwaitedByRelease030
@@ -65,6 +78,9 @@ func pairReleases(t *testing.T, list ...target) {
 func pair(t *testing.T, s setup, cases []fenceCase) {
 	for _, c := range cases {
 		c.event = statements()
+		if s.wrapped && c.stale == nil {
+			c.first = calls("argument") // so that the hold travels with the write
+		}
 		if c.where == nil || c.where(s) {
 			t.Run(s.name+"-"+s.client.driver+"/"+c.name, func(t *testing.T) {
 				t.Parallel()
@@ -94,7 +110,7 @@ func (r *rig) installFunctions(s *shards.Shard, old, current client) {
 // The nightly run has the other databases and isolation levels.
 func TestReleasesExcludeEachOther(t *testing.T) {
 	t.Parallel()
-	pairReleases(t, postgres15, mariadb.inParallel())
+	pairReleases(t, postgres15, mariadb.inParallel(), postgres15.wrap(), mariadb.wrap())
 }
 
 // outwaitedByRelease030 sets the shortest idle timeout that parallel transactions have. They do not write their session to the owner row,

@@ -51,7 +51,7 @@ func pauseEverywhere(t *testing.T, s setup, c fenceCase) iter.Seq[outcome] {
 	}
 	successors, _ := r.own("new", offset+count)
 	successors = successors[offset:]
-	p := &pauses{rig: r, event: c.event, before: c.before, probe: r.pool(1)}
+	p := &pauses{rig: r, first: c.first, event: c.event, before: c.before, probe: r.pool(1)}
 	p.stale = cmp.Or(c.stale, &s.client).open(r, p.reach)
 	p.successor = cmp.Or(c.successor, &s.client).open(r, func(string) {})
 	if c.installer != nil {
@@ -65,7 +65,11 @@ func pauseEverywhere(t *testing.T, s setup, c fenceCase) iter.Seq[outcome] {
 				return
 			}
 			if o.paused == "" {
-				require.Greater(t, point, 3, "every transaction begins, holds the row and writes")
+				requests := 3
+				if s.wrapped && s.isPostgres() || withDriver("psycopg", "async-psycopg")(s) { // BEGIN travels with the hold
+					requests = 2
+				}
+				require.Greater(t, point, requests, "every transaction begins, holds the row and writes")
 				t.Logf("paused at %d points", point-1)
 				return
 			}
@@ -100,7 +104,7 @@ func newRigFor(t *testing.T, on target, c fenceCase) *rig {
 
 type pauses struct {
 	*rig
-	event            event
+	first, event     event
 	before           func(*rig) (await func())
 	stale, successor transactor
 	probe            *sql.DB
@@ -155,9 +159,13 @@ func (p *pauses) run(point int, stale, successor *shards.Shard) (o outcome) {
 		}
 	})
 	o.err = p.stale(stale, func(tx fencedTx) {
-		_ = tx.exec(writeRow)
+		if p.first != nil {
+			o.eventError = fmt.Sprint(p.first(p.rig, tx))
+		} else {
+			_ = tx.exec(writeRow)
+		}
 		if p.event != nil {
-			o.eventError = fmt.Sprint(p.event(p.rig, tx))
+			o.eventError += fmt.Sprint(p.event(p.rig, tx))
 		}
 		_ = tx.exec(writeRow)
 	})

@@ -28,6 +28,8 @@ import (
 	"github.com/weir-project/weir/internal/testing/process"
 	"github.com/weir-project/weir/jepsen/database"
 	"github.com/weir-project/weir/shards"
+	"github.com/weir-project/weir/shards/shardmysql"
+	"github.com/weir-project/weir/shards/shardpgx"
 	"github.com/weir-project/weir/shards/shardsql"
 	"github.com/weir-project/weir/shards/shardstest"
 )
@@ -44,6 +46,8 @@ type target struct {
 	ownerParameters string
 	// opaque hides the driver's own methods, as a tracing library does.
 	opaque bool
+	// wrapped opens pools with shardpgx or shardmysql.
+	wrapped bool
 	// isolation replaces the default level, and parallel sets that option, in the conformance table.
 	isolation string
 	parallel  bool
@@ -60,7 +64,7 @@ var (
 	mariadb    = target{name: "mariadb", kind: database.MariaDB}
 	sqliteFile = target{name: "sqlite"}
 
-	servers = []target{postgres15, postgres18, pooled, mysql8, mariadb}
+	servers = []target{postgres15, postgres18, pooled, mysql8, mariadb, postgres15.wrap(), mariadb.wrap()}
 	targets = append([]target{sqliteFile}, servers...)
 )
 
@@ -127,8 +131,19 @@ func (r *rig) address() (driver, address string) {
 	}
 }
 
+func (r *rig) open(driver, address string) (*sql.DB, error) {
+	switch {
+	case !r.wrapped:
+		return sql.Open(driver, address)
+	case r.isMySQL():
+		return shardmysql.Open(address)
+	default:
+		return shardpgx.Open(address)
+	}
+}
+
 func (r *rig) pool(size int) *sql.DB {
-	db, err := sql.Open(r.address())
+	db, err := r.open(r.address())
 	require.NoError(r.t, err)
 	db.SetMaxOpenConns(size)
 	db.SetMaxIdleConns(size)

@@ -26,6 +26,8 @@ var ErrRolledBack = sqlfence.ErrRolledBack
 // so that the transaction can commit and the successor need not repeat its work. It ends at once at ctx's deadline, and when the
 // ownership is lost. Do returns within the stop grace even if the driver blocks, and so calls fn on another goroutine.
 //
+// On a connection of package shardpgx, the database checks the token only with fn's first statement, or else after fn has returned.
+//
 // Do is safe for concurrent use. On a SQLite connection, it sets a busy timeout if there is none, and may replace the commit hook.
 func Do(ctx context.Context, db *sql.DB, s *shards.Shard, fn func(context.Context, *sql.Tx) error, options ...Option) error {
 	return standardPool(db).Do(ctx, s, fn, options...)

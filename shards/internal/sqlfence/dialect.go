@@ -29,9 +29,9 @@ func (d Dialect) String() string {
 }
 
 // Detect queries the database, because tracing libraries wrap drivers and so hide their types.
-func Detect(ctx context.Context, db *sql.DB) (Dialect, error) {
+func Detect(ctx context.Context, db *sql.DB, probe *Probe) (Dialect, error) {
 	var version string
-	err := db.QueryRowContext(ctx, "SELECT version()").Scan(&version)
+	err := db.QueryRowContext(withRole(ctx, probe), "SELECT version()").Scan(&version)
 	switch {
 	case err != nil && (strings.Contains(err.Error(), "no such function") || strings.Contains(err.Error(), "database is locked")):
 		return SQLite, nil // these messages come from SQLite itself, whatever the driver

@@ -68,7 +68,7 @@ type Guard interface {
 
 // Mode says what a transaction needs of the fence.
 type Mode struct {
-	// Parallel matters only on MySQL, where a shard's transactions otherwise run in turn.
+	// Parallel matters only on MySQL without wrapped connections, where a shard's transactions otherwise run in turn.
 	Parallel bool
 	// ReadOnly means that the transaction was begun so. SQLite's drivers ignore that, so it is fenced there like any other.
 	ReadOnly bool
@@ -81,10 +81,25 @@ func (unguarded) Hold(context.Context, time.Duration) error { return nil }
 
 func (unguarded) Verify(context.Context) error { return nil }
 
+// PrepareHolds follows a complete claim. If the owner cannot use PostgreSQL's functions, it returns the obstacle, and the transactions
+// lock the owner row instead.
+func (c Claimer) PrepareHolds(ctx context.Context) (obstacle string, err error) {
+	switch {
+	case c.store.Dialect == PostgreSQL:
+		return c.store.useFunctions(ctx)
+	case c.store.Wrapped:
+		return "", c.store.readLockNames(ctx)
+	default:
+		return "", nil
+	}
+}
+
 // Guard returns the guard for a transaction of an owner whose claim is complete.
 func (o *Owner) Guard(tx Tx, mode Mode) Guard {
 	std, ok := tx.(StdTx)
 	switch {
+	case holdsRows && o.Wrapped:
+		return &Watch{ReadOnly: mode.ReadOnly, owner: o, tx: tx}
 	case !holdsRows, mode.ReadOnly && o.Dialect != SQLite:
 		return unguarded{tx}
 	case ok && o.Dialect == MySQL && mode.Parallel:

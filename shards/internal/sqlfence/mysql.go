@@ -48,12 +48,15 @@ func (g *mysqlGuard) exec(ctx context.Context, statement string) error {
 	return err
 }
 
-func (g *mysqlGuard) enter(ctx context.Context, statement string, idle time.Duration) error {
-	timeout := "@@wait_timeout"
-	if idle > 0 {
-		timeout = ceiling(idle, time.Second)
+func mysqlTimeout(idle time.Duration) string {
+	if idle <= 0 {
+		return "@@wait_timeout"
 	}
-	_, err := g.tx.Exec(ctx, g.owner.expandOnce(statement, g.slot, timeout))
+	return ceiling(idle, time.Second)
+}
+
+func (g *mysqlGuard) enter(ctx context.Context, statement string, idle time.Duration) error {
+	_, err := g.tx.Exec(ctx, g.owner.expandOnce(statement, g.slot, mysqlTimeout(idle)))
 	g.entered = err == nil
 	return err
 }
@@ -86,9 +89,12 @@ func (g *mysqlGuard) Commit(ctx context.Context) error {
 	err := g.exec(ctx, mysqlLeave)
 	if err != nil {
 		g.disconnect(ctx)
-	} else {
-		err = g.tx.Commit(ctx)
+		return mysqlCommitError(err)
 	}
+	return mysqlCommitError(g.tx.Commit(ctx))
+}
+
+func mysqlCommitError(err error) error {
 	switch {
 	case err == nil:
 		return nil

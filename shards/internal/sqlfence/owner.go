@@ -17,13 +17,17 @@ type Owner struct {
 	Token                  uint64
 	// CachesStatements is set for a driver that runs a statement with parameters in one round trip.
 	CachesStatements bool
+	// Wrapped is set if the pool's connections know the roles of statements; see [RoleOf].
+	Wrapped bool
 	// ForbidDDL keeps the owner from creating tables and functions.
 	ForbidDDL bool
 	// Slots is shared by all pools of the shard, because they may lead to the same database.
 	Slots *Slots
 
-	// byFunction is set before the first transaction; see [Claimer.UseFunctions].
+	// These two are set before the first transaction; see [Claimer.PrepareHolds].
 	byFunction bool
+	lockNames  []string // by slot
+
 	statements sync.Map // from statementKey to SQL
 }
 

@@ -24,6 +24,10 @@ func (g postgresGuard) Hold(ctx context.Context, idle time.Duration) error {
 	if err == nil {
 		return nil
 	}
+	return postgresHoldError(err)
+}
+
+func postgresHoldError(err error) error {
 	const notHeld, undefinedFunction, undefinedTable, undefinedSchema = "WR001", "42883", "42P01", "3F000"
 	switch sqlState(err) {
 	case notHeld:
@@ -63,6 +67,10 @@ func (g postgresGuard) Commit(ctx context.Context) error {
 	if err == nil {
 		return nil
 	}
+	return postgresCommitError(err)
+}
+
+func postgresCommitError(err error) error {
 	// The server responds to the COMMIT of a failed transaction with no error, so pgx and lib/pq make one up, which has no code. If they
 	// reword it, the outcome merely counts as unknown.
 	if oneOf(err.Error(), "commit unexpectedly resulted in rollback",
@@ -76,13 +84,8 @@ func (g postgresGuard) Commit(ctx context.Context) error {
 	return fmt.Errorf("commit: %w", err)
 }
 
-// UseFunctions follows a complete claim. It makes the owner's transactions use the fence's functions, and installs or upgrades those if
-// necessary. If it cannot, it returns the obstacle, and the transactions lock the owner row instead.
-func (c Claimer) UseFunctions(ctx context.Context) (obstacle string, err error) {
-	s := c.store
-	if s.Dialect != PostgreSQL {
-		return "", nil
-	}
+// useFunctions makes the owner's transactions use the fence's functions, and installs or upgrades those if necessary.
+func (s store) useFunctions(ctx context.Context) (obstacle string, err error) {
 	var mayInstall bool
 	probe := func() error { return s.conn.QueryRowContext(ctx, postgresProbe).Scan(&s.byFunction, &mayInstall) }
 	if err := probe(); err != nil || s.byFunction {

@@ -178,6 +178,26 @@ WHERE table_name IN (${rows}) AND start_key = '' AND ${condition} AND ${free}`
 	mysqlTerminate = `KILL IS_USED_LOCK(${lock})`
 )
 
+// The statements of a wrapped connection to MySQL or MariaDB.
+const (
+	mysqlEnterSession = `SET @weir_autocommit = @@autocommit, @weir_timeout = @@wait_timeout,
+  @weir_locked = GET_LOCK(${lock}, @@innodb_lock_wait_timeout), wait_timeout = ${idle}, autocommit = 0`
+
+	mysqlEndOpenTransaction = `, autocommit = 1, autocommit = 0`
+
+	mysqlHoldInSession = `SELECT IF(${read_only}, 2, @weir_locked) AS held FROM weir_shard_fence WHERE ${own} LOCK IN SHARE MODE`
+
+	mysqlHoldAgain = `SELECT IF(${read_only}, 2, RELEASE_LOCK(?) AND GET_LOCK(?, 0)) AS held FROM weir_shard_fence
+WHERE table_name = CONVERT(UNHEX(?) USING utf8mb4) COLLATE utf8mb4_bin AND start_key = '' AND cluster = UNHEX(?) AND epoch = ?
+  AND claim = 0 AND released = 0 LOCK IN SHARE MODE`
+
+	mysqlProbeTransaction = `SET TRANSACTION READ WRITE`
+
+	mysqlCommit = `COMMIT AND NO CHAIN NO RELEASE`
+
+	mysqlLeaveSession = `SET @weir_locked = RELEASE_LOCK(${lock}), autocommit = 1, autocommit = @weir_autocommit, wait_timeout = @weir_timeout`
+)
+
 // The statements for SQLite.
 const (
 	sqliteUpdate = `UPDATE weir_shard_fence SET ${assignment} WHERE table_name IN (${rows}) AND ${condition}`

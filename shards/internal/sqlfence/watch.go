@@ -1,0 +1,135 @@
+package sqlfence
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+)
+
+// ErrEndRefused is the error of a wrapped connection for a commit or rollback that is not the guard's.
+var ErrEndRefused = errors.New("SHARD_TX_ENDED: the function has tried to end its transaction, which is therefore rolled back; " +
+	"return nil to commit, or an error to roll back")
+
+// A wrapped connection is one of package shardpgx or shardmysql. It sees all statements, and learns from their contexts which are the
+// fence's. A context passes through every library between the two, and so reaches exactly the connection that runs the statement.
+type roleKey struct{}
+
+// RoleOf returns a [*Probe], a [Begin] or a [*Watch] for a statement of the fence, and nil for any other.
+func RoleOf(ctx context.Context) any { return ctx.Value(roleKey{}) }
+
+func withRole(ctx context.Context, role any) context.Context {
+	return context.WithValue(ctx, roleKey{}, role)
+}
+
+// Probe is the role of the query that identifies a database.
+type Probe struct {
+	// Wrapped is set by the connection.
+	Wrapped atomic.Bool
+}
+
+// Begin is the role of a BEGIN that a hold will follow. The connection may postpone it until its next request.
+type Begin struct{}
+
+// Beginning returns the context with which the owner begins a transaction.
+func (o *Owner) Beginning(ctx context.Context) context.Context {
+	if !o.Wrapped {
+		return ctx
+	}
+	return withRole(ctx, Begin{})
+}
+
+// Watch is the guard of a transaction on a wrapped connection, and the role of its hold. From that statement until the transaction's end,
+// the connection sends nothing that could run outside the transaction, and records here what has gone wrong.
+type Watch struct {
+	// ReadOnly means that there is nothing to hold. The statement then only delivers the watch, and is not sent.
+	ReadOnly bool
+	// Pending is set while the connection has postponed the hold, or awaits its result. It sends no commit meanwhile.
+	Pending atomic.Bool
+
+	owner   *Owner
+	tx      Tx
+	idle    time.Duration
+	ending  atomic.Bool
+	failure atomic.Pointer[error]
+}
+
+// deliverWatch is not SQL, so that the transaction fails if it reaches a connection that is not wrapped.
+const deliverWatch = "weir: fence this transaction"
+
+// Raises reports whether a hold that fails keeps the statements behind it from running, so that nobody needs to wait for its result.
+func (w *Watch) Raises() bool { return w.owner.byFunction }
+
+// Ending reports whether the next commit or rollback is the guard's.
+func (w *Watch) Ending() bool { return w.ending.Load() }
+
+// Fail records why the transaction must not continue, and returns the first such reason.
+func (w *Watch) Fail(err error) error {
+	w.failure.CompareAndSwap(nil, &err)
+	return w.err()
+}
+
+func (w *Watch) err() error {
+	if failure := w.failure.Load(); failure != nil {
+		return *failure
+	}
+	return nil
+}
+
+// Hold implements Guard. On PostgreSQL it may return before the hold has run; see [Watch.Explain].
+func (w *Watch) Hold(ctx context.Context, idle time.Duration) error {
+	w.idle = idle
+	ctx = withRole(ctx, w)
+	if w.owner.Dialect == PostgreSQL && !w.ReadOnly {
+		return postgresGuard{owner: w.owner, Tx: w.tx}.Hold(ctx, idle)
+	}
+	_, err := w.tx.Exec(ctx, deliverWatch)
+	return err
+}
+
+// Verify implements Guard.
+func (w *Watch) Verify(context.Context) error { return w.err() }
+
+// Commit implements Guard.
+func (w *Watch) Commit(ctx context.Context) error {
+	w.ending.Store(true)
+	err := w.tx.Commit(ctx)
+	switch {
+	case err == nil:
+		return nil
+	case w.ReadOnly:
+		return err
+	case w.Pending.Load() || w.err() != nil: // the commit was not sent
+		return w.Fail(err)
+	case w.owner.Dialect == PostgreSQL:
+		return postgresCommitError(err)
+	default:
+		return mysqlCommitError(err)
+	}
+}
+
+// Rollback implements Guard.
+func (w *Watch) Rollback(ctx context.Context) error {
+	w.ending.Store(true)
+	err := w.tx.Rollback(ctx)
+	if errors.Is(w.err(), ErrEndRefused) { // the connection was closed on purpose, so a retry would not help
+		return nil
+	}
+	return err
+}
+
+// Explain corrects the error of a failed transaction, because the function may have ignored or replaced what the connection returned.
+// If the hold has failed, none of the function's statements has taken effect.
+func (w *Watch) Explain(err error) (holdFailed bool, _ error) {
+	switch failure := w.err(); {
+	case failure == nil, errors.Is(failure, ErrRolledBack): // the function has seen the cause, and decides
+		return false, err
+	case w.Pending.Load() && !errors.Is(failure, ErrEndRefused):
+		return true, fmt.Errorf("lock the shard's fence row: %w", postgresHoldError(failure))
+	case errors.Is(err, failure):
+		return false, err
+	default:
+		return false, fmt.Errorf("%w; the function then returned: %w", failure, err)
+	}
+}

@@ -1,0 +1,79 @@
+package shardpgx
+
+import (
+	"bufio"
+	"bytes"
+	"io"
+
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgproto3"
+)
+
+// The types of the server's messages.
+const (
+	commandComplete = 'C'
+	readyForQuery   = 'Z'
+	errorResponse   = 'E'
+	notice          = 'N'
+	notification    = 'A'
+	parameterStatus = 'S'
+)
+
+// responses is what pgx reads: the server's messages, except the results of statements that the wire has already acknowledged.
+type responses struct {
+	server *bufio.Reader
+	queued bytes.Buffer // precedes the server's next message
+
+	// The results to hide end with this many more messages of the type last.
+	awaited int
+	last    byte
+}
+
+// acknowledge says that a statement has selected one row, and that the session is in a transaction.
+func (r *responses) acknowledge() {
+	r.queued.WriteString("C\x00\x00\x00\x0dSELECT 1\x00" + "Z\x00\x00\x00\x05T")
+}
+
+func (r *responses) read(p []byte) (int, error) {
+	if r.queued.Len() > 0 {
+		return r.queued.Read(p)
+	}
+	return r.server.Read(p)
+}
+
+func (r *responses) skipAwaited() error {
+	for r.awaited > 0 {
+		header, err := r.server.Peek(headerSize)
+		if err != nil {
+			return err
+		}
+		kind, size := header[0], sizeOf(header)
+		switch kind {
+		case errorResponse:
+			return r.readError(size)
+		case notice, notification, parameterStatus: // these can arrive at any time
+			_, err = io.CopyN(&r.queued, r.server, int64(size))
+		default:
+			_, err = r.server.Discard(size)
+		}
+		if err != nil {
+			return err
+		}
+		if kind == r.last {
+			r.awaited--
+		}
+	}
+	return nil
+}
+
+func (r *responses) readError(size int) error {
+	var message bytes.Buffer
+	if _, err := io.CopyN(&message, r.server, int64(size)); err != nil {
+		return err
+	}
+	var response pgproto3.ErrorResponse
+	if err := response.Decode(message.Bytes()[headerSize:]); err != nil {
+		return err
+	}
+	return pgconn.ErrorResponseToPgError(&response)
+}

@@ -1,0 +1,53 @@
+// Package shardpgx opens connections of pgx on which the transactions of package shardsql need no additional round trip. BEGIN and the
+// fence's hold travel with the application's first statement, and a statement that would end such a transaction early is refused.
+// Everything else runs as on any connection of pgx, with the same types.
+//
+// docs/shards/sql.md says what a transaction's function is promised before its first statement.
+package shardpgx
+
+import (
+	"context"
+	"database/sql"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/multitracer"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/jackc/pgx/v5/stdlib"
+)
+
+// Open replaces sql.Open("pgx", url).
+func Open(url string) (*sql.DB, error) {
+	config, err := pgx.ParseConfig(url)
+	if err != nil {
+		return nil, err
+	}
+	Configure(config)
+	return stdlib.OpenDB(*config), nil
+}
+
+// NewPool replaces [pgxpool.New].
+func NewPool(ctx context.Context, url string) (*pgxpool.Pool, error) {
+	config, err := pgxpool.ParseConfig(url)
+	if err != nil {
+		return nil, err
+	}
+	Configure(config.ConnConfig)
+	return pgxpool.NewWithConfig(ctx, config)
+}
+
+// Configure is for an application that builds its own configuration. It extends Tracer and AfterConnect, so call it after setting those.
+func Configure(config *pgx.ConnConfig) {
+	if config.Tracer == nil {
+		config.Tracer = tracer{}
+	} else {
+		config.Tracer = multitracer.New(config.Tracer, tracer{})
+	}
+	next := config.AfterConnect
+	config.AfterConnect = func(ctx context.Context, conn *pgconn.PgConn) error {
+		if err := insertWire(ctx, conn); err != nil || next == nil {
+			return err
+		}
+		return next(ctx, conn)
+	}
+}
