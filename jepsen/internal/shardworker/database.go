@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/weir-project/weir/shards"
+	"github.com/weir-project/weir/shards/shardpgx"
 	"github.com/weir-project/weir/shards/shardsql"
 )
 
@@ -34,7 +35,7 @@ var openDatabase = sync.OnceValues(func() (database, error) {
 	if err != nil {
 		return database{}, err
 	}
-	native, err := pgxpool.New(context.Background(), string(url)+"&pool_max_conns="+maxConnections)
+	native, err := shardpgx.NewPool(context.Background(), string(url)+"&pool_max_conns="+maxConnections)
 	if err != nil {
 		return database{}, err
 	}

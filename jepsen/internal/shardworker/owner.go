@@ -133,8 +133,9 @@ func (o *owner) transact(scan func(result any, query string, args ...any) error)
 	if err := injectedError(); err != nil {
 		return err
 	}
-	time.Sleep(workTime / 2) // so that faults also hit open transactions
+	time.Sleep(workTime / 4) // so that faults hit a function whose hold has not been sent
 	err := scan(new(bool), writeQuery, *group, o.shard, o.token, *name, false)
+	time.Sleep(workTime / 4) // and an open transaction
 	if keys := o.handle.Keys(); err == nil && *outbox > 0 {
 		return scan(&o.nextBatch, "SELECT relay($1, $2, $3)", o.batch, keys.Number, keys.Count)
 	}
