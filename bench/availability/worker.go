@@ -10,10 +10,9 @@ import (
 	"os"
 	"time"
 
-	_ "github.com/jackc/pgx/v5/stdlib" // the driver "pgx"
-
 	"github.com/weir-project/weir/jepsen/history"
 	"github.com/weir-project/weir/shards"
+	"github.com/weir-project/weir/shards/shardpgx"
 	"github.com/weir-project/weir/shards/shardsql"
 )
 
@@ -72,7 +71,7 @@ func work(ctx context.Context, args []string) (err error) {
 		return err
 	}
 	if w.Database != "" {
-		w.db, err = sql.Open("pgx", w.Database)
+		w.db, err = shardpgx.Open(w.Database)
 		if err != nil {
 			return err
 		}

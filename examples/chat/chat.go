@@ -12,11 +12,11 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	_ "github.com/jackc/pgx/v5/stdlib" // the driver "pgx"
 	"golang.org/x/net/websocket"
 
 	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/service"
+	"github.com/weir-project/weir/shards/shardpgx"
 	"github.com/weir-project/weir/shards/shardsql"
 )
 
@@ -38,7 +38,7 @@ func roomName(r *http.Request) string { return r.URL.EscapedPath() }
 
 // openChat exits the process if the settings are invalid.
 func openChat() *chat {
-	db, err := sql.Open("pgx", os.Getenv("DATABASE_URL"))
+	db, err := shardpgx.Open(os.Getenv("DATABASE_URL"))
 	if err != nil {
 		log.Fatal(err)
 	}

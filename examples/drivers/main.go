@@ -15,6 +15,7 @@ import (
 	"gorm.io/gorm"
 
 	"github.com/weir-project/weir/shards"
+	"github.com/weir-project/weir/shards/shardpgx"
 )
 
 func main() {
@@ -25,7 +26,7 @@ func main() {
 		log.Fatal("set DATABASE_URL to a PostgreSQL database with the tables of schema.sql")
 	}
 	ctx, _ := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	native, err := pgxpool.New(ctx, url)
+	native, err := shardpgx.NewPool(ctx, url)
 	if err != nil {
 		log.Fatal(err)
 	}

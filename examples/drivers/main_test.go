@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/jmoiron/sqlx"
 	_ "github.com/lib/pq"
 	"github.com/stretchr/testify/require"
@@ -18,6 +17,7 @@ import (
 
 	"github.com/weir-project/weir/jepsen/database"
 	"github.com/weir-project/weir/shards"
+	"github.com/weir-project/weir/shards/shardpgx"
 	"github.com/weir-project/weir/shards/shardsql"
 	"github.com/weir-project/weir/shards/shardstest"
 )
@@ -26,7 +26,7 @@ import (
 func TestArchivers(t *testing.T) {
 	example := func(useGORM bool) func(*testing.T, string) shards.Handler {
 		return func(t *testing.T, url string) shards.Handler {
-			native, err := pgxpool.New(t.Context(), url+"&pool_max_conns=1")
+			native, err := shardpgx.NewPool(t.Context(), url+"&pool_max_conns=1")
 			require.NoError(t, err)
 			t.Cleanup(native.Close)
 			handler, err := newHandler(native, useGORM)
@@ -35,10 +35,26 @@ func TestArchivers(t *testing.T) {
 		}
 	}
 	for name, open := range map[string]func(*testing.T, string) shards.Handler{
-		"pgx": example(false), "gorm": example(true), "gorm with prepared statements": preparedGORM, "sqlx with pq": sqlxArchiver,
+		"pgx": example(false), "gorm": example(true),
+		"gorm with prepared statements":        on(openWrapped, preparedGORM),
+		"gorm with prepared statements and pq": on(openPQ, preparedGORM),
+		"sqlx":                                 on(openWrapped, sqlxArchiver),
+		"sqlx with pq":                         on(openPQ, sqlxArchiver),
 	} {
 		t.Run(name, func(t *testing.T) { checkArchiver(t, open) })
 	}
+}
+
+func on(open func(*testing.T, string) *sqlx.DB, archiver func(*testing.T, *sqlx.DB) shards.Handler) func(*testing.T, string) shards.Handler {
+	return func(t *testing.T, url string) shards.Handler { return archiver(t, open(t, url)) }
+}
+
+func openWrapped(t *testing.T, url string) *sqlx.DB {
+	db, err := shardpgx.Open(url)
+	require.NoError(t, err)
+	db.SetMaxOpenConns(1)
+	t.Cleanup(func() { _ = db.Close() })
+	return sqlx.NewDb(db, "pgx")
 }
 
 func openPQ(t *testing.T, url string) *sqlx.DB {
@@ -48,16 +64,15 @@ func openPQ(t *testing.T, url string) *sqlx.DB {
 	return db
 }
 
-func preparedGORM(t *testing.T, url string) shards.Handler {
-	orm, err := gorm.Open(postgres.New(postgres.Config{Conn: openPQ(t, url).DB}), &gorm.Config{PrepareStmt: true})
+func preparedGORM(t *testing.T, db *sqlx.DB) shards.Handler {
+	orm, err := gorm.Open(postgres.New(postgres.Config{Conn: db.DB}), &gorm.Config{PrepareStmt: true})
 	require.NoError(t, err)
 	pool, err := fenceGORM(orm)
 	require.NoError(t, err)
 	return gormArchiver(pool)
 }
 
-func sqlxArchiver(t *testing.T, url string) shards.Handler {
-	db := openPQ(t, url)
+func sqlxArchiver(_ *testing.T, db *sqlx.DB) shards.Handler {
 	pool := shardsql.Adapt(db.DB,
 		func(ctx context.Context) (*sqlx.Tx, error) { return db.BeginTxx(ctx, nil) },
 		func(tx *sqlx.Tx) *sql.Tx { return tx.Tx })

@@ -9,8 +9,6 @@ import (
 	"net/http"
 	"os"
 	"time"
-
-	_ "github.com/jackc/pgx/v5/stdlib" // the driver "pgx"
 )
 
 const (
@@ -26,12 +24,12 @@ const takeBatch = `WITH batch AS (
 ) SELECT count(*), jsonb_agg(batch ORDER BY id) FROM batch`
 
 // openDatabase exits the process if the outbox cannot be read.
-func openDatabase(ctx context.Context) *sql.DB {
+func openDatabase(ctx context.Context, open func(url string) (*sql.DB, error)) *sql.DB {
 	url := os.Getenv("DATABASE_URL")
 	if url == "" {
 		log.Fatal("set DATABASE_URL to a PostgreSQL database with the table of schema.sql")
 	}
-	db, err := sql.Open("pgx", url)
+	db, err := open(url)
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -13,10 +13,9 @@ import (
 	"sync"
 	"time"
 
-	_ "github.com/jackc/pgx/v5/stdlib" // the driver "pgx"
-
 	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/service"
+	"github.com/weir-project/weir/shards/shardpgx"
 	"github.com/weir-project/weir/shards/shardsql"
 )
 
@@ -48,7 +47,7 @@ func candidate(r *http.Request) string { return r.URL.Path }
 
 // openStore exits the process if the settings are invalid.
 func openStore() *store {
-	db, openErr := sql.Open("pgx", os.Getenv("DATABASE_URL"))
+	db, openErr := shardpgx.Open(os.Getenv("DATABASE_URL"))
 	loadTime, timeErr := time.ParseDuration(cmp.Or(os.Getenv("LOAD_TIME"), "0s"))
 	limit, limitErr := time.ParseDuration(cmp.Or(os.Getenv("FAILSAFE_LIMIT"), "0s"))
 	if err := errors.Join(openErr, timeErr, limitErr); err != nil {
