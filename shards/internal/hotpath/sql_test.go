@@ -11,12 +11,18 @@ import (
 	"os"
 	"os/exec"
 	"testing"
+	"time"
 
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/jackc/pgx/v5/stdlib"
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/internal/testing/process"
 	"github.com/weir-project/weir/jepsen/database"
 	"github.com/weir-project/weir/shards"
+	"github.com/weir-project/weir/shards/shardmysql"
+	"github.com/weir-project/weir/shards/shardpgx"
 	"github.com/weir-project/weir/shards/shardsql"
 	"github.com/weir-project/weir/shards/shardstest"
 )
@@ -24,25 +30,31 @@ import (
 const rows = 1000
 
 func BenchmarkPostgreSQL(b *testing.B) {
-	at := start(b, database.PostgreSQL)
-	postgres := store{name: "PostgreSQL", driver: "pgx", address: at.URL(), url: at.URL(), parameter: "$1", python: "psycopg2"}
-	postgres.measure(b)
+	postgres("PostgreSQL", "").measure(b, start(b, database.PostgreSQL))
 }
 
 func BenchmarkPgBouncer(b *testing.B) {
 	at := start(b, database.PostgreSQL)
 	at.Port = process.PgBouncer(b, at.Port, at.User, "pool_mode = transaction", "log_connections = 0", "log_disconnections = 0")
-	pooled := store{name: "PgBouncer", driver: "pgx", address: at.URL() + "&default_query_exec_mode=exec", url: at.URL(), parameter: "$1", python: "psycopg2"}
-	pooled.measure(b)
+	pooled := postgres("PgBouncer", "&default_query_exec_mode=exec")
+	pooled.python = []string{"psycopg2"} // psycopg prepares statements
+	pooled.measure(b, at)
 }
 
-func BenchmarkMySQL(b *testing.B) { mysql("MySQL", start(b, database.MySQL)).measure(b) }
+func BenchmarkMySQL(b *testing.B) { mysql("MySQL").measure(b, start(b, database.MySQL)) }
 
-func BenchmarkMariaDB(b *testing.B) { mysql("MariaDB", start(b, database.MariaDB)).measure(b) }
+func BenchmarkMariaDB(b *testing.B) { mysql("MariaDB").measure(b, start(b, database.MariaDB)) }
 
-func mysql(name string, at database.Database) *store {
-	address := fmt.Sprintf("%s@tcp(%s)/%s?interpolateParams=true", at.User, at.Address(), at.Name)
-	return &store{name: name, driver: "mysql", address: address, url: at.URL(), parameter: "?", python: "pymysql"}
+func postgres(name, parameters string) *store {
+	address := func(at database.Database) string { return at.URL() + parameters }
+	return &store{name: name, driver: "pgx", wrap: shardpgx.Open, address: address, parameter: "$1", python: []string{"psycopg", "psycopg2"}}
+}
+
+func mysql(name string) *store {
+	address := func(at database.Database) string {
+		return fmt.Sprintf("%s@tcp(%s)/%s?interpolateParams=true", at.User, at.Address(), at.Name)
+	}
+	return &store{name: name, driver: "mysql", wrap: shardmysql.Open, address: address, parameter: "?", python: []string{"pymysql"}}
 }
 
 func start(b *testing.B, kind database.Kind) database.Database {
@@ -55,49 +67,102 @@ func start(b *testing.B, kind database.Kind) database.Database {
 }
 
 type store struct {
-	name, driver, address, parameter string
-	python, url                      string
+	name, driver, parameter string
+	address                 func(database.Database) string
+	wrap                    func(address string) (*sql.DB, error)
+	python                  []string
 
-	db    *sql.DB
 	owned []*shards.Shard
 }
 
 type work func(context.Context, *sql.Tx) error
 
-func (s *store) measure(b *testing.B) {
-	s.open(b)
-	b.Run("update", func(b *testing.B) {
-		s.compare(b, "an update", func(ctx context.Context, tx *sql.Tx) error {
-			_, err := tx.ExecContext(ctx, "UPDATE t SET n = n + 1 WHERE id = "+s.parameter, rand.IntN(rows))
-			return err
-		})
-	})
-	b.Run("read", func(b *testing.B) {
-		read := func(ctx context.Context, tx *sql.Tx) error {
-			return tx.QueryRowContext(ctx, "SELECT n FROM t WHERE id = "+s.parameter, rand.IntN(rows)).Scan(new(int))
-		}
-		s.compare(b, "a read", read, variant{"ReadOnly", s.fenced(read, manyClients, shardsql.ReadOnly())})
-	})
-	b.Run("python", func(b *testing.B) {
-		const sdk = "../../../sdk/python"
-		cmd := exec.Command("/usr/bin/python3", "-B", sdk+"/tests/hot_path.py", s.name, s.python, s.url, fmt.Sprint(*rounds), fmt.Sprint(turn.Seconds()))
-		cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), "PYTHONPATH="+sdk+"/src"), os.Stdout, os.Stderr
-		require.NoError(b, cmd.Run())
-	})
+const updateRow = "UPDATE t SET n = n + 1 WHERE id = "
+
+func (s *store) exec(statement string) work {
+	return func(ctx context.Context, tx *sql.Tx) error {
+		_, err := tx.ExecContext(ctx, statement+s.parameter, rand.IntN(rows))
+		return err
+	}
 }
 
-func (s *store) open(b *testing.B) {
-	var err error
-	s.db, err = sql.Open(s.driver, s.address)
+func (s *store) read(ctx context.Context, tx *sql.Tx) error {
+	return tx.QueryRowContext(ctx, "SELECT n FROM t WHERE id = "+s.parameter, rand.IntN(rows)).Scan(new(int))
+}
+
+func (s *store) measure(b *testing.B, at database.Database) {
+	plain, wrapped := s.open(b, at)
+	s.prepare(b, plain)
+	update, insert := s.exec(updateRow), s.exec("INSERT INTO log (n) SELECT ")
+	row := func(what string, fn work, more ...variant) {
+		b.Run(what, func(b *testing.B) {
+			compare(b, s.name+", "+what, manyClients, unfenced(plain, fn), append([]variant{
+				{"wrapped", s.fenced(wrapped, fn, manyClients)},
+				{"wrapped, one shard", s.fenced(wrapped, fn, 1)},
+				{"any driver", s.fenced(plain, fn, manyClients)},
+			}, more...)...)
+		})
+	}
+	row("one update", update)
+	row("one read", s.read, variant{"wrapped, ReadOnly", s.fenced(wrapped, s.read, manyClients, shardsql.ReadOnly())})
+	row("four statements", func(ctx context.Context, tx *sql.Tx) error {
+		return errors.Join(s.read(ctx, tx), s.read(ctx, tx), update(ctx, tx), insert(ctx, tx))
+	})
+	b.Run("distant", func(b *testing.B) {
+		plain, wrapped := s.open(b, distant(b, at))
+		compare(b, s.name+", one update, 1 ms away", 1, unfenced(plain, update),
+			variant{"wrapped", s.fenced(wrapped, update, 1)}, variant{"any driver", s.fenced(plain, update, 1)})
+	})
+	if s.driver == "pgx" {
+		b.Run("native", func(b *testing.B) { s.measureNative(b, s.address(at)+fmt.Sprint("&pool_max_conns=", manyClients)) })
+	}
+	for _, driver := range s.python {
+		b.Run(driver, func(b *testing.B) {
+			const sdk = "../../../sdk/python"
+			cmd := exec.Command("/usr/bin/python3", "-B", sdk+"/tests/hot_path.py", s.name+" with "+driver, driver, at.URL(),
+				fmt.Sprint(*rounds), fmt.Sprint(turn.Seconds()))
+			cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), "PYTHONPATH="+sdk+"/src"), os.Stdout, os.Stderr
+			require.NoError(b, cmd.Run())
+		})
+	}
+}
+
+func (s *store) measureNative(b *testing.B, url string) {
+	ctx := context.Background()
+	plain, err := pgxpool.New(ctx, url)
 	require.NoError(b, err)
-	b.Cleanup(func() { _ = s.db.Close() })
-	s.db.SetMaxOpenConns(manyClients)
-	s.db.SetMaxIdleConns(manyClients)
+	defer plain.Close()
+	wrapped, err := shardpgx.NewPool(ctx, url)
+	require.NoError(b, err)
+	defer wrapped.Close()
+	pool := shardsql.Pgx(stdlib.OpenDBFromPool(wrapped), wrapped.Begin)
+	update := func(ctx context.Context, tx pgx.Tx) error {
+		_, err := tx.Exec(ctx, updateRow+"$1", rand.IntN(rows))
+		return err
+	}
+	baseline := func(int) error { return pgx.BeginFunc(ctx, plain, func(tx pgx.Tx) error { return update(ctx, tx) }) }
+	compare(b, s.name+", one update with native pgx", manyClients, baseline,
+		variant{"wrapped", func(client int) error { return pool.Do(ctx, s.owned[client], update) }})
+}
+
+func (s *store) open(b *testing.B, at database.Database) (plain, wrapped *sql.DB) {
+	limit := func(db *sql.DB, err error) *sql.DB {
+		require.NoError(b, err)
+		b.Cleanup(func() { _ = db.Close() })
+		db.SetMaxOpenConns(manyClients)
+		db.SetMaxIdleConns(manyClients)
+		return db
+	}
+	return limit(sql.Open(s.driver, s.address(at))), limit(s.wrap(s.address(at)))
+}
+
+func (s *store) prepare(b *testing.B, db *sql.DB) {
 	for _, statement := range []string{
 		"CREATE TABLE t (id int PRIMARY KEY, n int)",
+		"CREATE TABLE log (id serial PRIMARY KEY, n int)",
 		fmt.Sprintf("INSERT INTO t WITH RECURSIVE ids (id) AS (SELECT 0 UNION ALL SELECT id + 1 FROM ids WHERE id < %d) SELECT id, 0 FROM ids", rows-1),
 	} {
-		_, err = s.db.Exec(statement)
+		_, err := db.Exec(statement)
 		require.NoError(b, err)
 	}
 	owned := make(chan *shards.Shard, manyClients)
@@ -111,59 +176,24 @@ func (s *store) open(b *testing.B) {
 	}
 }
 
-func (s *store) compare(b *testing.B, what string, fn work, variants ...variant) {
-	variants = append(variants, variant{"fenced", s.fenced(fn, manyClients)})
-	if s.driver == "mysql" {
-		variants = append(variants, variant{"Parallel", s.fenced(fn, manyClients, shardsql.Parallel())})
-	}
-	baseline := s.plain(context.Background(), fn, 0)
-	compare(b, s.name+", "+what, 1, baseline, variants...)
-	variants = append(variants, variant{"fenced, one shard", s.fenced(fn, 1)})
-	if s.driver == "mysql" {
-		variants = append(variants, variant{"Parallel, one shard", s.fenced(fn, 1, shardsql.Parallel())})
-	}
-	// These are the limits of any fence whose calls can be canceled, which drivers charge for.
-	extras := []int{1}
-	if s.driver == "mysql" {
-		extras = append(extras, 4, 5) // as many as the fence sends, by default and with Parallel
-	} else {
-		variants = append(variants, variant{"limit with the fence's statement", s.plain(b.Context(), s.afterHold(b, fn), 0)})
-	}
-	for _, extra := range extras {
-		variants = append(variants, variant{fmt.Sprintf("limit with %d times SELECT 1", extra), s.plain(b.Context(), fn, extra)})
-	}
-	compare(b, s.name+", "+what, manyClients, baseline, variants...)
-}
-
-// afterHold sends PostgreSQL's hold by hand, which separates the cost of the protocol from that of the library. A shard must be claimed.
-func (s *store) afterHold(b *testing.B, fn work) work {
-	const ownerRow = "SELECT table_name, cluster, epoch FROM weir_shard_fence WHERE table_name LIKE 'g/%'"
-	var row, cluster string
-	var token int64
-	require.NoError(b, s.db.QueryRow(ownerRow).Scan(&row, &cluster, &token))
-	return func(ctx context.Context, tx *sql.Tx) error {
-		if _, err := tx.ExecContext(ctx, "SELECT weir_shard_hold_v2($1, $2, $3, $4)", row, cluster, token, "11000"); err != nil {
-			return err
-		}
-		return fn(ctx, tx)
-	}
-}
-
-func (s *store) fenced(fn work, shardCount int, options ...shardsql.Option) operation {
+func (s *store) fenced(db *sql.DB, fn work, shardCount int, options ...shardsql.Option) operation {
 	return func(client int) error {
-		return shardsql.Do(context.Background(), s.db, s.owned[client%shardCount], fn, options...)
+		return shardsql.Do(context.Background(), db, s.owned[client%shardCount], fn, options...)
 	}
 }
 
-func (s *store) plain(ctx context.Context, fn work, extraStatements int) operation {
+func unfenced(db *sql.DB, fn work) operation {
 	return func(int) error {
-		tx, err := s.db.BeginTx(ctx, nil)
-		for i := 0; i < extraStatements && err == nil; i++ {
-			_, err = tx.ExecContext(ctx, "SELECT 1")
-		}
+		tx, err := db.Begin()
 		if err != nil {
 			return err
 		}
-		return errors.Join(fn(ctx, tx), tx.Commit())
+		return errors.Join(fn(context.Background(), tx), tx.Commit())
 	}
+}
+
+// distant delays each request by a millisecond, as the way to another zone does.
+func distant(b *testing.B, at database.Database) database.Database {
+	at.Port = process.Relay(b, at.Address(), func([]byte) { time.Sleep(time.Millisecond) })
+	return at
 }
