@@ -7,6 +7,7 @@ from typing import Any
 
 from weir._sql.bridge import wait
 from weir._sql.dialects import PostgreSQL, attribute
+from weir._sql.libpq_links import PsycopgLink
 
 
 class _Autocommit:
@@ -27,7 +28,14 @@ class _Autocommit:
         wait(self._connection.close())
 
 
-class PsycopgLink(PostgreSQL):
+class AsyncPsycopgLink(PsycopgLink):
+    def _begin_with(self, text: str) -> int:
+        async def begin() -> int:
+            async with self.connection.lock:
+                return int(await self.connection.wait(self._beginning(text)))
+
+        return wait(begin())
+
     def _count(self, text: str) -> int:
         return int(wait(self.connection.execute(text)).rowcount)
 
@@ -66,7 +74,10 @@ class PsycopgLink(PostgreSQL):
 
 
 class AsyncpgLink(PostgreSQL):
-    """Begins with the driver's own `transaction`, so that the application's calls of that become savepoints."""
+    """Begins with the driver's own `transaction`, so that the application's calls of that become savepoints.
+
+    asyncpg does not tell whether a transaction has failed, so `is_intact` always queries the server.
+    """
 
     options: Mapping[str, object] = {}
     _transaction: Any = None

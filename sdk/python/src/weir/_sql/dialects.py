@@ -271,7 +271,7 @@ class PostgreSQL(Link):
         # The setting ends with the transaction, which tells is_intact of a commit or rollback in between.
         marked = statement.replace("SELECT ", "SELECT set_config('weir.token', '${token}', true) AS mark, ", 1)
         try:
-            return self.execute(marked, idle=f"'{math.ceil(idle * 1000)}'") > 0
+            return self._begin_with(self.expand(marked, idle=f"'{math.ceil(idle * 1000)}'")) > 0
         except Exception as error:
             if sql_state(error) == "WR001":
                 return False
@@ -280,6 +280,10 @@ class PostgreSQL(Link):
                     "a new token"
                 raise ownership_of(self.shard).lose(Loss(CLAIM_LOST.reason, detail)) from error
             raise
+
+    def _begin_with(self, text: str) -> int:
+        """Begins a transaction with a query, and returns its number of rows."""
+        return self._count(text)
 
     def is_intact(self) -> bool:
         try:
