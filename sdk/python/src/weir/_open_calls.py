@@ -32,21 +32,20 @@ class OpenCalls:
         self._after_awaited: Callable[[], None] = _nothing
         self._patience: float | None = None
 
-    @contextmanager
-    def open(self) -> Iterator[None]:
+    def __enter__(self) -> None:
+        """Opens a call."""
         with self._lock:
             if self.closed:
                 raise NotOwner("HANDLER_RETURNED: the shard's handler has returned, so no further call may begin")
             if self.out_of_time:
                 raise WeirError("SHARD_STOPPING", "no time is left for a call; leave the work to the next owner")
             self.count += 1
-        try:
-            yield
-        finally:
-            with self._lock:
-                self.count -= 1
-                then = _nothing if self.count else self._on_drained
-            then()
+
+    def __exit__(self, *_: object) -> None:
+        with self._lock:
+            self.count -= 1
+            then = _nothing if self.count else self._on_drained
+        then()
 
     def close(self, on_drained: Callable[[], None]) -> None:
         """Refuses further calls, and calls `on_drained` once the open ones have ended."""

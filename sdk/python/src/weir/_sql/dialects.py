@@ -197,13 +197,14 @@ def _other_session(row: Row) -> str:
     return f"the row {row.name!r} of {sql.TABLE} is locked by a session that is not known to be a worker's; end it"
 
 
-@contextmanager
-def attribute(connection: Any, name: str, value: object) -> Iterator[None]:
+def attribute(connection: Any, name: str, value: object) -> AbstractContextManager[None]:
     """Sets an attribute for a while. After an error it is restored only if it can be, so that the error survives."""
+    return nullcontext() if getattr(connection, name) == value else _changed(connection, name, value)
+
+
+@contextmanager
+def _changed(connection: Any, name: str, value: object) -> Iterator[None]:
     previous = getattr(connection, name)
-    if previous == value:
-        yield
-        return
     setattr(connection, name, value)
     try:
         yield

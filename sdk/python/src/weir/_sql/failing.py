@@ -56,6 +56,16 @@ class Attempt:
         self._key = (kind, database)
         self._progress = ownership_of(shard).reported_progress
 
+    def __enter__(self) -> "Attempt":
+        return self
+
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        """Tells health how the application's code has ended, if it has run."""
+        if error is None:
+            self.succeeded()
+        elif self.caught:
+            self.failed(error)
+
     def succeeded(self) -> None:
         ownership = ownership_of(self._shard)
         if ownership.attachments.pop(self._key, None):
