@@ -82,6 +82,13 @@ def test_a_caught_error_fails_the_block(store):
             cursor.execute(store.insert(1))
 
 
+@with_both
+def test_a_rollback_that_bypasses_the_guard_fails_the_block(store):
+    with pytest.raises(weir.sql.RolledBack), store.db.transaction(store.shard(1)) as cursor:
+        cursor.execute(store.insert(1))
+        type(cursor.connection).__base__.rollback(cursor.connection)
+
+
 @with_psycopg
 def test_a_block_fails_with_a_statement_that_another_task_has_begun(store):
     async def main():

@@ -100,6 +100,13 @@ class AsyncpgLink(PostgreSQL):
         wait(self._transaction.start())
         return super().hold(idle)
 
+    def _begin_with(self, text: str) -> int:
+        """The setting ends with the transaction, which tells `_verify` of a commit or rollback in between."""
+        return self._count(text.replace("SELECT ", f"SELECT set_config('weir.token', '{self.shard.token}', true), ", 1))
+
+    def _verify(self) -> bool:
+        return self.query("SELECT current_setting('weir.token', true)") == [(str(self.shard.token),)]
+
     def commit(self) -> None:
         transaction, self._transaction = self._transaction, None  # it cannot roll back after a failed commit
         wait(transaction.commit())

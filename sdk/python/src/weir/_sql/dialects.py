@@ -269,10 +269,8 @@ class PostgreSQL(Link):
         statement = sql.POSTGRES_HOLD_BY_FUNCTION if self._owner.by_function else sql.POSTGRES_HOLD
         if self.read_only:
             statement = "SELECT set_config('transaction_read_only', 'on', true)"
-        # The setting ends with the transaction, which tells is_intact of a commit or rollback in between.
-        marked = statement.replace("SELECT ", "SELECT set_config('weir.token', '${token}', true) AS mark, ", 1)
         try:
-            return self._begin_with(self.expand(marked, idle=f"'{math.ceil(idle * 1000)}'")) > 0
+            return self._begin_with(self.expand(statement, idle=f"'{math.ceil(idle * 1000)}'")) > 0
         except Exception as error:
             if sql_state(error) == "WR001":
                 return False
@@ -286,9 +284,13 @@ class PostgreSQL(Link):
         """Begins a transaction with a query, and returns its number of rows."""
         return self._count(text)
 
+    @abstractmethod
+    def _verify(self) -> bool:
+        """Is `is_intact`, but may raise the server's error for a failed transaction."""
+
     def is_intact(self) -> bool:
         try:
-            return self.query("SELECT current_setting('weir.token', true)") == [(str(self.shard.token),)]
+            return self._verify()
         except Exception as error:
             if classify(error) != Failure.REFUSED:
                 raise

@@ -14,13 +14,15 @@ PQTRANS_IDLE, PQTRANS_INTRANS = 0, 2
 class LibpqLink(PostgreSQL):
     """psycopg2 always sends its own BEGIN, except with autocommit, where it refuses named cursors and large objects."""
 
-    def is_intact(self) -> bool:
+    def _verify(self) -> bool:
         """Queries the server only if in doubt. The guard refuses the statements that would replace the transaction.
 
         Unread input usually means that the server has ended the session. The query then fails with an error that
         allows a retry, whereas a failed COMMIT would have an unknown outcome.
         """
-        return (self._can_commit() and not has_input(self.connection.fileno)) or super().is_intact()
+        if self._can_commit() and not has_input(self.connection.fileno):
+            return True
+        return self.connection.info.transaction_status != PQTRANS_IDLE and bool(self.query("SELECT 1"))
 
     def _can_commit(self) -> bool:
         return bool(self.connection.info.transaction_status == PQTRANS_INTRANS)
