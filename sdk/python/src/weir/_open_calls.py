@@ -1,21 +1,29 @@
 """The calls to a database that a shard has begun. They are part of its handler, in whichever thread they run."""
 
 import threading
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
-from dataclasses import dataclass, field
+from collections.abc import Callable
 
 from weir._errors import NotOwner, WeirError
 from weir._lease import now
 
 
-@dataclass(eq=False)
 class Use:
-    """A call's use of a connection. `interrupt` makes the driver return, and must not block."""
+    """Surrounds a call's use of a connection. `interrupt` makes the driver return, and must not block."""
 
-    interrupt: Callable[[], None]
-    began: float = field(default_factory=now)
-    interrupted: bool = False
+    def __init__(self, calls: "OpenCalls", interrupt: Callable[[], None]) -> None:
+        self.interrupt = interrupt
+        self.began = now()
+        self.interrupted = False
+        self._calls = calls
+
+    def __enter__(self) -> None:
+        with self._calls._lock:
+            self._calls._uses.add(self)
+
+    def __exit__(self, *_: object) -> None:
+        with self._calls._lock:
+            self._calls._uses.remove(self)
+            self._calls._stop_awaiting({self})
 
 
 class OpenCalls:
@@ -55,17 +63,6 @@ class OpenCalls:
                 self._on_drained = on_drained
                 return
         on_drained()
-
-    @contextmanager
-    def using(self, use: Use) -> Iterator[None]:
-        with self._lock:
-            self._uses.add(use)
-        try:
-            yield
-        finally:
-            with self._lock:
-                self._uses.remove(use)
-                self._stop_awaiting({use})
 
     def postpone(self, action: Callable[[], None]) -> bool:
         """Runs `action`, which must not block, after the current transactions. Reports whether there are any."""

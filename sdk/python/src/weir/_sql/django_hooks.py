@@ -39,4 +39,4 @@ def interruptible(connection: Any) -> AbstractContextManager[None]:
         return nullcontext()
     guard = guard_of(connection)
     interrupt = interrupter(lambda: guard.descriptor(connection) if guard else connection.fileno())
-    return ownership_of(owner).calls.using(Use(interrupt))
+    return Use(ownership_of(owner).calls, interrupt)
