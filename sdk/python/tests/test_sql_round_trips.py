@@ -115,3 +115,15 @@ def test_a_session_that_ends_after_its_last_statement_is_retried(store):
     values = iter((1, 2))
     store.db.run(store.shard(1), step)
     assert store.values() == [2]
+
+
+@with_psycopg
+def test_the_hold_without_the_functions_rejects_a_stale_owner(store):
+    old = store.shard(1)
+    store.write(old, 1)
+    store.db._state(old).owner.by_function = False
+    store.write(old, 2)
+    store.write(store.shard(2), 3)
+    with pytest.raises(weir.NotOwner, match="FENCED"):
+        store.write(old, 4)
+    assert store.values() == [1, 2, 3]
