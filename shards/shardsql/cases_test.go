@@ -81,7 +81,7 @@ var fenceCases = []fenceCase{
 	{name: "first an error", where: isWrapped, want: "42703|1054", first: calls("bad query", "argument"), event: statements()},
 	{
 		name: "first SET TRANSACTION", where: isWrapped, want: "25001",
-		first: statements("SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED", writeRow), event: statements(),
+		first: statements("SET TRANSACTION ISOLATION LEVEL READ COMMITTED", writeRow), event: statements("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE"),
 	},
 
 	// An administrator changes the database.
@@ -99,7 +99,10 @@ var fenceCases = []fenceCase{
 		name: "transaction timeout", where: onKind(database.Logical18), want: "25P04|connection",
 		event: statements("SET LOCAL transaction_timeout = 5; SELECT pg_sleep(60)"),
 	},
-	{name: "serialization", where: setup.isPostgres, want: "40001", event: changedSinceSnapshot, setting: "default_transaction_isolation = 'repeatable read'"},
+	{
+		name: "serialization", where: func(s setup) bool { return s.isPostgres() && s.isolation != "read uncommitted" }, // which keeps no snapshot
+		want: "40001", event: changedSinceSnapshot, setting: "default_transaction_isolation = 'repeatable read'",
+	},
 	{name: "snapshot isolation", where: func(s setup) bool { return s.kind == database.MariaDB && s.isolation == "" }, want: "1020", event: changedSinceSnapshot},
 	{name: "lock not available", where: setup.isMySQL, want: "1205|3572", event: whileLocked("SELECT 1 FROM accounts WHERE id = 2 FOR UPDATE NOWAIT")},
 	{

@@ -64,6 +64,9 @@ func variations() (all []target) {
 	for _, on := range []target{mysql8, mariadb, mysql8.inParallel(), mariadb.inParallel(), mysql8.wrap(), mariadb.wrap()} {
 		all = append(all, on.withIsolation("read committed"), on.withIsolation("serializable"))
 	}
+	for _, on := range []target{postgres15.wrap(), mysql8.wrap(), mariadb.wrap()} {
+		all = append(all, on.withIsolation("read uncommitted"))
+	}
 	return append(all, mysql8.inParallel(), mariadb.inParallel(), mysql8.wrap())
 }
 

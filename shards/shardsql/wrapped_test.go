@@ -7,6 +7,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -296,4 +297,33 @@ func TestABusyMySQLConnectionChecksEverything(t *testing.T) {
 			require.ErrorContains(t, during(busy, func() { r.setReadOnly("on") }), "read-only")
 		})
 	}
+}
+
+// That hold does not raise, so no statement may travel behind it.
+func TestAWrappedConnectionWaitsForTheHoldWithoutTheFunctions(t *testing.T) {
+	each(t, wrappedPostgres[:1], func(t *testing.T, r *rig) {
+		stale, owned := r.twoOwners(2)
+		require.NoError(t, r.write(r.db, owned[1]))
+		r.exec("DROP FUNCTION weir_shard_hold_v2")
+		db := r.as("limited").pool(1)
+		require.NoError(t, errors.Join(r.once(db, stale[0], calls("argument")), r.write(db, owned[0])))
+		require.ErrorIs(t, r.once(db, stale[0], calls("argument")), shards.ErrNotOwner)
+		require.Equal(t, 3, r.writes())
+	})
+}
+
+func TestAWrappedCommitWithoutAResponseIsUnknownAndNotRetried(t *testing.T) {
+	each(t, wrappedServers, func(t *testing.T, r *rig) {
+		owned, _ := r.own("w", 1)
+		var armed atomic.Bool
+		db := r.pausable(func(string) {
+			if armed.Swap(false) {
+				runtime.Goexit() // the relay closes the connection
+			}
+		})
+		require.ErrorIs(t, shardsql.Do(t.Context(), db, owned[0], func(_ context.Context, tx *sql.Tx) error {
+			defer armed.Store(true)
+			return insert(tx, owned[0])
+		}, shardsql.RetryFor(time.Second)), shardsql.ErrCommitUnknown)
+	})
 }
