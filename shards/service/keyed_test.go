@@ -16,6 +16,7 @@ import (
 
 	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/service"
+	"github.com/weir-project/weir/shards/shardsql"
 )
 
 // counters are stored only when they are evicted, so every mistake loses an increment.
@@ -206,6 +207,31 @@ func TestFailingEvictionsAreReportedAndABackgroundErrorLosesNothing(t *testing.T
 		time.Sleep(2 * time.Second)
 		require.Equal(t, "200 3", w.text(a, "key=k", nil))
 	})
+}
+
+func TestALostCommitInBackgroundDropsOnlyItsKey(t *testing.T) {
+	for other, save := range map[string]func(context.Context, *int) error{
+		"200 2": func(context.Context, *int) error { return shardsql.ErrCommitUnknown },
+		"200 1": func(context.Context, *int) error { panic("any state may be damaged") },
+	} {
+		inWorldOf(t, "http", 1, func(t *testing.T, w *world) {
+			c := w.counters()
+			w.configure = func(config *service.Config[string]) {
+				config.Background = func(ctx context.Context, _ *service.Owned[string]) error {
+					if err := sleep(ctx, 20*time.Second); err != nil {
+						return err
+					}
+					return c.Do(ctx, "saving", save)
+				}
+			}
+			a := w.start("a")
+			w.text(a, "key=saving", nil)
+			w.text(a, "key=other", nil)
+			time.Sleep(25 * time.Second)
+			require.Equal(t, "200 1", w.text(a, "key=saving", nil))
+			require.Equal(t, other, w.text(a, "key=other", nil))
+		})
+	}
 }
 
 func TestAKeyWhoseTurnDoesNotEndIsReported(t *testing.T) {

@@ -29,7 +29,8 @@ type Config[T any] struct {
 	// CatchUp, if set, is called once this worker owns the shard, before the first request. It applies what the previous owner has written
 	// since Load. Requests are held meanwhile. For state that no owner changes, use [NoCatchUp].
 	CatchUp func(ctx context.Context, s *shards.Shard, state T) error
-	// Background, if set, runs beside a shard's requests. Its context ends when the shard begins to stop. An error restarts the shard.
+	// Background, if set, runs beside a shard's requests. Its context ends when the shard begins to stop. An error restarts the shard,
+	// after Flush and the eviction of its keys. Call [Owned.Fail] first if the shard's state must not be saved.
 	Background func(ctx context.Context, o *Owned[T]) error
 	// Flush, if set, is called in a planned stop, after the last request and Background have returned. The worker still owns the shard.
 	// It is not called after a crash, a lost lease or [Owned.Fail].

@@ -83,6 +83,9 @@ func (t *tenure) do(ctx context.Context, f func(context.Context) error) error {
 }
 
 // background runs f until the shard begins to stop. It counts as an open stream for which the shard waits.
+//
+// Only a panic discards the shard's unsaved state. After an error that leaves a key in doubt, [Keyed.Do] has already dropped that key,
+// and the others must still be saved.
 func (t *tenure) background(f func(context.Context) error) {
 	if !t.requests.begin(outermost, false) {
 		return
@@ -93,9 +96,15 @@ func (t *tenure) background(f func(context.Context) error) {
 	go func() {
 		defer r.end()
 		defer t.requests.lasting.Add(-1)
-		switch err := recovering(func() error { return f(r) }); {
+		returned := false
+		err := recovering(func() error {
+			err := f(r)
+			returned = true
+			return err
+		})
+		switch {
 		case err == nil || t.stopping.Err() != nil:
-		case isInDoubt(err):
+		case !returned:
 			t.fail(err)
 		default:
 			t.stop(err)
