@@ -12,7 +12,9 @@ import (
 
 // checkCatalogs lists the differences that reconciliations could not repair. If only is set, it lists those of that table.
 func (e *evaluation) checkCatalogs(only *fsm.Table) {
-	if e.feed.Status == fsm.ChangefeedIsRemoving {
+	// A source that has lost changes may lack a table whose replica has the only copy of its rows, so nobody may be told to drop that.
+	failedAtSource := e.feed.Status == fsm.ChangefeedIsFailed && inspection.NeedsNewCopy(e.feed.Reason)
+	if failedAtSource || e.feed.Status == fsm.ChangefeedIsRemoving {
 		return
 	}
 	for _, f := range e.Differences {
@@ -41,9 +43,9 @@ func (e *evaluation) differenceConcern(f *inspection.Finding) Concern {
 			inspection.ReasonUnverified: "may differ from its source",
 		}
 		c = e.tableConcern(fsm.Table{Schema: f.Table.Schema, Name: f.Table.Name}, cmp.Or(predicates[f.Reason], "differs from its source"), "")
-		c.Command, c.Statement, c.NeedsAction = f.Command, f.Statement, f.NeedsAction
+		c.Command, c.Statement = f.Command, f.Statement
 	}
-	c.Reason, c.SinceMS = f.Reason, f.SinceMS
+	c.Reason, c.SinceMS, c.NeedsAction = f.Reason, f.SinceMS, f.NeedsAction
 	c.Cause, c.NextStep = advice.Sentence(truncate(f.Detail, maxDetail)), f.NextStep
 	return c
 }
