@@ -30,16 +30,16 @@ type cluster struct {
 }
 
 // address returns a loopback address that is private to this run. The port is below the range for outgoing connections.
-func address(server, port int) string {
+func (b *bench) address(server, port int) string {
 	pid := os.Getpid()
-	return fmt.Sprintf("127.%d.%d.%d:%d", 1+pid>>8%250, pid%256, 1+server, 17000+port)
+	return fmt.Sprintf("127.%d.%d.%d:%d", 1+pid>>8%250, pid%256, 1+server, 17000+b.portOffset+port)
 }
 
 func (b *bench) newCluster(side results.Side) (*cluster, error) {
 	dir, err := os.MkdirTemp(b.dir, "speed-")
 	c := &cluster{bench: b, side: side, dir: dir}
 	for i := range servers {
-		c.addresses = append(c.addresses, address(i, 0))
+		c.addresses = append(c.addresses, b.address(i, 0))
 	}
 	if err == nil && b.shape.tls {
 		err = c.issueCertificates()

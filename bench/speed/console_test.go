@@ -26,7 +26,7 @@ func BenchmarkConsole(b *testing.B) {
 	err = settings.withWeir(ctx, nil, func(w *weirCluster) error {
 		w.kill() // to give each server its own HTTP address
 		for i := range w.commands {
-			w.commands[i] = append(w.commands[i], "--http", address(i, 2))
+			w.commands[i] = append(w.commands[i], "--http", w.address(i, 2))
 		}
 		if err := errors.Join(w.start(ctx), retry(ctx, "find the leader", w.findLeader)); err != nil {
 			return err
@@ -42,7 +42,7 @@ func BenchmarkConsole(b *testing.B) {
 			return err
 		}
 		follower := (w.leader + 1) % servers
-		script := exec.CommandContext(ctx, "node", "../../cmd/weir/internal/console/test/bench.js", "http://"+address(follower, 2))
+		script := exec.CommandContext(ctx, "node", "../../cmd/weir/internal/console/test/bench.js", "http://"+w.address(follower, 2))
 		script.Stdout, script.Stderr = os.Stdout, os.Stderr
 		return script.Run()
 	})

@@ -37,10 +37,10 @@ func (b *bench) withEtcd(ctx context.Context, use func(*etcdCluster) error) erro
 	}
 	var peers []string
 	for i := range servers {
-		peers = append(peers, fmt.Sprintf("s%d=%s", i, scheme+address(i, 1)))
+		peers = append(peers, fmt.Sprintf("s%d=%s", i, scheme+b.address(i, 1)))
 	}
 	for i := range servers {
-		id, clients, peer := fmt.Sprintf("s%d", i), scheme+c.addresses[i], scheme+address(i, 1)
+		id, clients, peer := fmt.Sprintf("s%d", i), scheme+c.addresses[i], scheme+b.address(i, 1)
 		c.commands = append(c.commands, []string{
 			b.etcd, "--name", id, "--data-dir", filepath.Join(c.dir, id), "--initial-cluster", strings.Join(peers, ","),
 			"--listen-client-urls", clients, "--advertise-client-urls", clients, "--listen-peer-urls", peer,

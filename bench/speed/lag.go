@@ -9,28 +9,24 @@ import (
 )
 
 // weirLag compares the CPU of two leaders with 10,000 idle shards, of which the second gets a new lag for every shard at every interval.
+// Both are measured at once, because the speed of the machine drifts by more than they differ.
 func weirLag(ctx context.Context, b *bench) error {
-	var plain float64
-	for _, lag := range []shards.Lag{{}, {Measure: randomLags, Limit: time.Minute}} {
-		err := b.withFleet(ctx, func(ctx context.Context, f *fleet) error {
-			f.lag = lag
-			if err := f.placeIdleShards(ctx, 10_000); err != nil {
-				return err
+	beside := *b
+	beside.portOffset = 10
+	return b.withFleet(ctx, func(ctx context.Context, plain *fleet) error {
+		return beside.withFleet(ctx, func(ctx context.Context, reporting *fleet) error {
+			reporting.lag = shards.Lag{Measure: randomLags, Limit: time.Minute}
+			for _, f := range []*fleet{plain, reporting} {
+				if err := f.placeIdleShards(ctx, 10_000); err != nil {
+					return err
+				}
 			}
-			percent := cpuPercentsDuring(3*shards.DefaultLagInterval, f.processes[f.leader])[0]
-			if lag.Measure == nil {
-				plain = percent
-				return nil
-			}
-			f.record(cpuPercent("lag: CPU of the leader with 10,000 idle shards", 0), plain)
-			f.record(cost("lag: the same if all report a new lag every 10 s", "times", 1.1), percent/plain)
+			percents := cpuPercentsDuring(6*shards.DefaultLagInterval, plain.processes[plain.leader], reporting.processes[reporting.leader])
+			plain.record(cpuPercent("lag: CPU of the leader with 10,000 idle shards", 0), percents[0])
+			plain.record(cost("lag: the same if all report a new lag every 10 s", "times", 1.1), percents[1]/percents[0])
 			return nil
 		})
-		if err != nil {
-			return err
-		}
-	}
-	return nil
+	})
 }
 
 func (f *fleet) placeIdleShards(ctx context.Context, total int) error {

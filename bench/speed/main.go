@@ -56,6 +56,7 @@ type bench struct {
 	clients    int // 0: all levels of concurrency
 	rounds     int
 	shape      fleetShape
+	portOffset int // lets a second cluster run beside the first
 	profiles   bool
 	keep       bool
 	scaled     bool // the scaling workload has run

@@ -49,7 +49,7 @@ func (e *etcdCluster) secure() error {
 		e.commands[i] = append(e.commands[i], "--peer-auto-tls", "--client-cert-auth",
 			"--trusted-ca-file", own.CA, "--cert-file", own.Cert, "--key-file", own.Key,
 			// With HTTP on the same port, etcd would serve gRPC through net/http, which is slower.
-			"--listen-client-http-urls", "https://"+address(i, 2), "--enable-grpc-gateway=false")
+			"--listen-client-http-urls", "https://"+e.address(i, 2), "--enable-grpc-gateway=false")
 	}
 	files := e.certificate("bench", identity.Operator)
 	pair, err := tls.LoadX509KeyPair(files.Cert, files.Key)

@@ -36,7 +36,7 @@ func (b *bench) withWeir(ctx context.Context, flags []string, use func(*weirClus
 	}
 	var peers []string
 	for i := range servers {
-		peers = append(peers, fmt.Sprintf("s%d=%s=%s", i, address(i, 1), c.addresses[i]))
+		peers = append(peers, fmt.Sprintf("s%d=%s=%s", i, b.address(i, 1), c.addresses[i]))
 	}
 	for i := range servers {
 		id := fmt.Sprintf("s%d", i)
@@ -45,7 +45,7 @@ func (b *bench) withWeir(ctx context.Context, flags []string, use func(*weirClus
 			command = append(command, "--tls-ca", own.CA, "--tls-cert", own.Cert, "--tls-key", own.Key)
 		}
 		if b.profiles {
-			command = append(command, "--metrics", address(i, 2))
+			command = append(command, "--metrics", b.address(i, 2))
 		}
 		c.commands = append(c.commands, slices.Concat(command, flags, b.weirFlags))
 	}
