@@ -211,9 +211,11 @@ func (c *peer) recordProgress(view *fsm.View, updates []session.Progress, at clo
 	for i := range updates {
 		p := &updates[i]
 		if view.IsCurrent(c.inc, session.Pair{Dispatcher: p.Dispatcher, Epoch: p.Epoch}) {
+			if !c.reportsOnlyLag(p) {
+				c.rates.record(p, at)
+			}
 			c.progress[p.Dispatcher] = progressSample{*p, at}
 			c.noteStall(p)
-			c.rates.record(p, at)
 		}
 	}
 	const slack = 256
@@ -225,6 +227,19 @@ func (c *peer) recordProgress(view *fsm.View, updates []session.Progress, at clo
 			delete(c.progress, id)
 		}
 	}
+}
+
+// reportsOnlyLag reports whether a shard's entry has a lag, but no news of its load or of a stall. As a sample of the load, such
+// an entry would keep a meter alive for each idle shard, and the scheduler reads all meters in every rateWindow. c.mu must be held.
+func (c *peer) reportsOnlyLag(p *session.Progress) bool {
+	if !p.HasShardLag || p.StallReason != "" {
+		return false
+	}
+	last := c.progress[p.Dispatcher]
+	if last.Epoch != p.Epoch {
+		return p.Rows == 0 && !p.Idle
+	}
+	return p.Rows == last.Rows && p.Idle == last.Idle && last.StallReason == ""
 }
 
 func (c *peer) progressOf(row fsm.Dispatcher, now clock.Reading) (session.Progress, bool) {

@@ -100,3 +100,23 @@ func TestALongTransactionIsNoticed(t *testing.T) {
 		require.True(t, h.loads().inLongWrite(h.dispatcher(1)))
 	})
 }
+
+func TestAShardsLagIsNoSampleOfItsLoad(t *testing.T) {
+	withWriter(t, func(h *harness, w *writer) {
+		reportOnlyLag := func(d time.Duration) {
+			w.progress.ShardLagMS++
+			w.node.with(func() { w.node.progress = []session.Progress{w.progress} })
+			h.pass(d)
+			stored, _ := h.leader.Progress(1)
+			require.Equal(h.t, w.progress.ShardLagMS, stored.ShardLagMS)
+			_, metered := h.loads().meter(h.dispatcher(1))
+			require.False(h.t, metered, "an idle shard needs no meter")
+		}
+		w.progress.HasShardLag = true
+		reportOnlyLag(time.Second)
+		w.write(12, 1_000)
+		rate, _ := h.loads().Node(w.node.inc)
+		require.InDelta(h.t, 1_000, rate, 150)
+		reportOnlyLag(demandStale + 2*rateWindow)
+	})
+}
