@@ -444,7 +444,7 @@ var catalog = []section{
 			"Restore its connection, or stop its process.",
 		},
 		{"SHARD_UNOWNED", "A shard has no working owner.", "If this lasts, run `weir group explain GROUP SHARD`."},
-		{"SHARD_STALLED", "A shard's owner reports that it cannot work.", "Remove the cause that `weir group shards` shows."},
+		{"SHARD_STALLED", "A shard's owner reports that it is blocked or lags.", "Remove the cause that `weir group shards` shows."},
 		{
 			"SHARD_ERRORS_CAUGHT",
 			"A Python worker warns of a shard that still works: a session has left writes uncommitted, or transactions keep outlasting their " +

@@ -234,7 +234,7 @@ func (e *Evaluator) stalled(c *census) Finding {
 	reason, detail := fsm.DisplayText(c.stall.StallReason), fsm.DisplayText(c.stall.StallDetail)
 	return Finding{
 		Reason: ReasonShardStalled, SinceMS: t.sinceMS, Summary: e.summarize(t.count, c, "stalled"),
-		Cause:    advice.Sentence(fmt.Sprintf("Shard %s cannot work on %s: %s", t.table.Name, node.Name, cmp.Or(detail, reason))),
+		Cause:    advice.Sentence(fmt.Sprintf("Shard %s is stalled on %s: %s", t.table.Name, node.Name, cmp.Or(detail, reason))),
 		Detail:   joinPresent(fmt.Sprintf("stalled shards: %d of %d; the first is %s", t.count, c.shards, t.table.Name), reason, detail),
 		NextStep: stallAdvice(reason), Command: "weir group shards " + e.group.Name,
 	}

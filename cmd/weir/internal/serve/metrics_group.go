@@ -40,7 +40,7 @@ func groupMetrics() []family[serverStatus] {
 		groupGauge("weir_group_failing_shards", "Shards that do not work because they keep failing or killing their workers.", func(h *health) int { return h.Failing }),
 		groupGauge("weir_group_unowned_shards", "Other shards without a working owner, apart from brief handovers.",
 			func(h *health) int { return h.Unowned }),
-		groupGauge("weir_group_stalled_shards", "Other shards whose owner reports that it cannot work.", func(h *health) int { return h.Stalled }),
+		groupGauge("weir_group_stalled_shards", "Other shards whose owner reports a stall.", func(h *health) int { return h.Stalled }),
 		groupGauge("weir_group_workers", "Live workers of the group that the leader hears.", func(h *health) int { return h.Workers }),
 		groupLagGauge("weir_group_lag_seconds", "Highest lag of a shard, as the application measures it. Absent if no worker reports one.",
 			func(l *grouphealth.Lag) uint64 { return l.LagMS }),
