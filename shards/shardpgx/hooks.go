@@ -72,6 +72,7 @@ func (tracer) TraceQueryStart(ctx context.Context, conn *pgx.Conn, query pgx.Tra
 		}
 	case *sqlfence.Watch:
 		w.watch = role
+		role.Open.Store(true)
 		if role.ReadOnly {
 			w.next = drop
 		} else if role.Raises() {

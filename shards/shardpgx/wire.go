@@ -68,7 +68,8 @@ func (w *wire) write(r request) error {
 			return err
 		}
 	}
-	if r.ends {
+	if r.ends && w.watch != nil {
+		w.watch.Open.Store(false)
 		w.watch = nil
 	}
 	return w.transmit(r.messages)

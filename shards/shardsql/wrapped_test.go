@@ -312,7 +312,7 @@ func TestAWrappedConnectionWaitsForTheHoldWithoutTheFunctions(t *testing.T) {
 	})
 }
 
-func TestAWrappedCommitWithoutAResponseIsUnknownAndNotRetried(t *testing.T) {
+func TestAWrappedCommitIsUnknownOnlyIfItWasSent(t *testing.T) {
 	each(t, wrappedServers, func(t *testing.T, r *rig) {
 		owned, _ := r.own("w", 1)
 		var armed atomic.Bool
@@ -325,5 +325,11 @@ func TestAWrappedCommitWithoutAResponseIsUnknownAndNotRetried(t *testing.T) {
 			defer armed.Store(true)
 			return insert(tx, owned[0])
 		}, shardsql.RetryFor(time.Second)), shardsql.ErrCommitUnknown)
+		require.ErrorIs(t, shardsql.Tx(t.Context(), db, owned[0], func(tx *sql.Tx) error {
+			err := insert(tx, owned[0])
+			armed.Store(true)
+			_ = insert(tx, owned[0])
+			return err
+		}), shardsql.ErrRolledBack)
 	})
 }

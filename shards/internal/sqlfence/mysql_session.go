@@ -174,7 +174,7 @@ func (s *MySQLSession) Mark(ctx context.Context) error { return s.exec(ctx, mysq
 // VerifyMark follows that statement.
 func (s *MySQLSession) VerifyMark(ctx context.Context) error {
 	if err := s.exec(ctx, mysqlReleaseSavepoint); err != nil {
-		return CommitUnknown(fmt.Errorf("a statement of the function, such as DDL or a procedure, has ended the transaction: %w", err))
+		return CommitUnknown(fmt.Errorf("a statement of the function, such as DDL or a procedure, may have ended the transaction: %w", err))
 	}
 	return nil
 }

@@ -47,6 +47,8 @@ type Watch struct {
 	ReadOnly bool
 	// Pending is set while the connection has postponed the hold, or awaits its result. It sends no commit meanwhile.
 	Pending atomic.Bool
+	// Open is set while the connection knows that it has not sent the transaction's end.
+	Open atomic.Bool
 
 	owner   *Owner
 	tx      Tx
@@ -102,6 +104,8 @@ func (w *Watch) Commit(ctx context.Context) error {
 		return err
 	case w.Pending.Load() || w.err() != nil: // the commit was not sent
 		return w.Fail(err)
+	case w.Open.Load(): // the function has ignored the loss of the connection
+		return fmt.Errorf("%w: %w", ErrRolledBack, err)
 	case w.owner.Dialect == PostgreSQL:
 		return postgresCommitError(err)
 	default:
@@ -126,7 +130,7 @@ func (w *Watch) Explain(err error) (holdFailed bool, _ error) {
 	case failure == nil, errors.Is(failure, ErrRolledBack): // the function has seen the cause, and decides
 		return false, err
 	case w.Pending.Load() && !errors.Is(failure, ErrEndRefused):
-		return true, fmt.Errorf("lock the shard's fence row: %w", postgresHoldError(failure))
+		return true, fmt.Errorf("begin the transaction and check its token: %w", postgresHoldError(failure))
 	case errors.Is(err, failure):
 		return false, err
 	default:
