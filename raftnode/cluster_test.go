@@ -248,6 +248,14 @@ func TestPropose_of_more_than_one_entry_keeps_order_and_answers_each(t *testing.
 		verdicts, err := node.Propose(t.Context(), proposals...)
 		require.NoError(t, err)
 		require.Len(t, verdicts, 601)
+		view, err := node.Read(t.Context())
+		require.NoError(t, err)
+		var previous fsm.Incarnation
+		for i := range 600 {
+			registered, _ := view.Node(fsm.NodeName(fmt.Sprintf("m%d", i)))
+			require.Greater(t, registered.Incarnation, previous, "the commands were applied out of order")
+			previous = registered.Incarnation
+		}
 		var last uint64
 		for i, v := range verdicts[:600] {
 			require.Equal(t, fsm.Accepted, v.Reason, "%d", i)

@@ -52,7 +52,8 @@ func replicaBugs() []seededBug {
 				new: "some := map[int]fsm.Proposal{}\n\tfor i, p := range e.Proposals {\n\t\tsome[i] = p\n\t}\n\te.Proposals = e.Proposals[:0]\n" +
 					"\tfor _, p := range some {\n\t\te.Proposals = append(e.Proposals, p)\n\t}\n\tverdicts = m.applyToState(e)",
 			},
-			workload: everything, fault: anyFault, show: bySchedules("state"),
+			workload: "600 registrations at once", fault: "none",
+			show: byCluster(replicas, "TestPropose_of_more_than_one_entry_keeps_order_and_answers_each", "applied out of order"),
 		},
 		{
 			mutant: mutant{
