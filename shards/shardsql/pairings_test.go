@@ -122,7 +122,8 @@ func (on target) outwaitedByRelease030() target {
 
 // Each pause costs an idle timeout, so only the nightly run pauses everywhere.
 func TestRelease030TakesOverFromParallelTransactions(t *testing.T) {
-	each(t, []target{mysql8.inParallel().outwaitedByRelease030(), mariadb.inParallel().outwaitedByRelease030()}, func(t *testing.T, r *rig) {
+	parallel := []target{mysql8.inParallel().outwaitedByRelease030(), mariadb.inParallel().outwaitedByRelease030(), mariadb.wrap().outwaitedByRelease030()}
+	each(t, parallel, func(t *testing.T, r *rig) {
 		stale, owned := r.twoOwners(1)
 		db := r.pool(2)
 		run := func(fn func(*sql.Tx) error) error {

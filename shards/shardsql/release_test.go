@@ -80,12 +80,14 @@ func TestReleasesShareAGroup(t *testing.T) {
 			return
 		}
 
-		_, resume := r.pauseInTx(stale[2])
-		require.NoError(t, r.claimAsOldRelease(r.db, owned[2]).tx(nothing))
-		require.Error(t, resume())
+		if !r.parallel { // see TestRelease030TakesOverFromParallelTransactions
+			_, resume := r.pauseInTx(stale[2])
+			require.NoError(t, r.claimAsOldRelease(r.db, owned[2]).tx(nothing))
+			require.Error(t, resume())
+		}
 
 		old = r.claimAsOldRelease(r.pool(2), stale[3])
-		_, resume = r.pauseIn(stale[3], old.tx)
+		_, resume := r.pauseIn(stale[3], old.tx)
 		if r.isPostgres() { // two holders turn the row's lock into a multixact
 			_, second := r.pauseIn(stale[3], old.tx)
 			defer func() { require.Error(t, second()) }()
