@@ -43,8 +43,11 @@ func (e *Evaluator) unserved() (all []Finding) {
 			continue
 		}
 		why := fsm.DisplayText(oldest.Detail)
-		if oldest.Ejected {
+		switch {
+		case oldest.Ejected:
 			why += "; other workers get its shards"
+		case oldest.OnTrial:
+			why += "; it gets only one shard until it has served requests again"
 		}
 		all = append(all, Finding{
 			Reason: kind.reason, SinceMS: e.before(oldest.For), NextStep: kind.nextStep, Command: "weir group get " + e.group.Name,

@@ -38,6 +38,8 @@ type errorRate struct {
 	window, baseline counts
 	openedAt         time.Duration
 	successes        uint64 // since the latest error
+	// served means that any request has succeeded.
+	served bool
 	// percent is the error rate of the previous window if the worker is failing, and otherwise zero.
 	percent uint64
 	// worse counts the windows in a row in which the worker was far worse than its peers.
@@ -53,6 +55,7 @@ func (e *errorRate) forget() { *e = errorRate{} }
 // add counts new requests. A failing worker stays out of the baseline, so that several broken ones do not excuse each other.
 func (e *errorRate) add(delta counts, baseline *counts) {
 	e.window = e.window.plus(delta)
+	e.served = e.served || delta.requests > delta.errors
 	e.successes += delta.requests
 	if delta.errors > 0 {
 		e.successes = 0

@@ -18,7 +18,7 @@ const (
 	// A worker without shards gets no requests, so only a trial can show that it was repaired. Each failed trial costs requests,
 	// and so the wait doubles.
 	firstEjection, longestEjection = 30 * time.Second, 10 * time.Minute
-	// trialLength is how long a returning worker must serve a single shard before it gets more.
+	// trialLength is how long a returning worker must serve a single shard without a problem before it gets more.
 	trialLength = 30 * time.Second
 )
 
@@ -168,6 +168,7 @@ func (r *record) review(now time.Duration) {
 	case r.errors.failing() && r.Traffic != nil:
 		v.Problem = Failing
 		v.Detail = fmt.Sprintf("%d %% of the requests at worker %s fail, most recently with %s", r.errors.percent, r.Name, r.Traffic.Detail)
+	case v.OnTrial && v.Problem == Failing && !r.errors.served: // a lack of errors shows nothing if its requests hang, or it gets none
 	default:
 		*v = Verdict{OnTrial: v.OnTrial}
 	}

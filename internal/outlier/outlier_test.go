@@ -144,6 +144,19 @@ func TestAFailedTrialDoublesTheEjection(t *testing.T) {
 		require.True(t, f.verdicts[0].Ejected)
 		require.Equal(t, Failing, f.verdicts[0].Problem)
 		f.run(1, failures(0, 0))
-		require.Equal(t, Verdict{OnTrial: true}, f.verdicts[0])
+		require.True(t, f.verdicts[0].OnTrial)
 	}
+}
+
+func TestATrialAndItsProblemEndOnlyAfterASuccess(t *testing.T) {
+	f := newFleet(2)
+	f.run(10, failures(20, 0))
+	require.True(t, f.verdicts[0].Ejected)
+	f.run(600, func(int, *session.Traffic) {})
+	require.True(t, f.verdicts[0].OnTrial)
+	require.Equal(t, Failing, f.verdicts[0].Problem)
+	f.run(1, failures(0, 0))
+	require.Equal(t, Verdict{OnTrial: true}, f.verdicts[0])
+	f.run(30, failures(0, 0))
+	require.Empty(t, f.verdicts)
 }

@@ -1,10 +1,12 @@
 package service_test
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"strconv"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -13,6 +15,7 @@ import (
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/shards"
+	"github.com/weir-project/weir/shards/internal/worker"
 	"github.com/weir-project/weir/shards/service"
 )
 
@@ -131,5 +134,35 @@ func TestRefusalsDuringAnOutageAreNotHeldAgainstAWorker(t *testing.T) {
 			time.Sleep(time.Second)
 			require.NotContains(t, w.concerns(), "WORKER_UNREACHABLE")
 		}
+	})
+}
+
+func TestAWorkerWhoseCallersGiveUpDuringAStallLosesItsShardsUntilItServes(t *testing.T) {
+	inWorldOf(t, "http", 4, func(t *testing.T, w *world) {
+		var repaired atomic.Bool
+		w.handler = func(m *member, _ http.ResponseWriter, r *http.Request) {
+			if m.address == "a:80" || repaired.Load() {
+				return
+			}
+			shard := (*worker.Shard)(m.service.Owned(r.Context()).Shard)
+			shard.SetStall(r, "SHARD_DATABASE_UNREACHABLE", "connection refused", 0)
+			defer time.AfterFunc(time.Second, func() { shard.ClearStall(r) })
+			<-r.Context().Done()
+		}
+		a, b := w.halves()
+		call := w.via(a)
+		defer w.traffic(200*time.Millisecond, func(i int) {
+			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+			defer cancel()
+			call(ctx, fmt.Sprint(i), "id")
+		})()
+		time.Sleep(25 * time.Second)
+		require.Zero(t, w.shardsOf(b), "the shards have not hung for 30 s yet")
+		time.Sleep(2 * time.Minute)
+		require.Equal(t, []string{"REQUESTS_FAILING"}, w.concerns())
+		repaired.Store(true)
+		w.Move("3", b.Worker)
+		time.Sleep(5 * time.Second)
+		require.Empty(t, w.concerns())
 	})
 }

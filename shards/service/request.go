@@ -80,7 +80,8 @@ func (r *request) end() {
 	r.release()
 }
 
-// record counts the result. A handler usually responds with an error once its caller has gone, so that error means nothing.
+// record counts the result. A handler usually responds with an error once its caller has gone, so that error means nothing. The caller
+// is not to blame, however, if the shard reports a stall, such as a database that it cannot reach.
 func (r *request) record(failure string) {
 	if r.recorded.Swap(true) {
 		return
@@ -88,7 +89,7 @@ func (r *request) record(failure string) {
 	t := r.tenure
 	meter, abandoned := &t.desk.courier.meter, r.Err() != nil
 	switch {
-	case abandoned && t.results.hanging.Load():
+	case abandoned && t.state().IsStalled():
 		t.results.abandoned.Add(1)
 		meter.Fail(t.shard.Name(), r.key, "no response before the caller gave up")
 	case abandoned:

@@ -20,8 +20,6 @@ const (
 // results counts how a shard's requests have ended since it was last watched.
 type results struct {
 	succeeded, failed, abandoned atomic.Uint64
-	// hanging means that the shard reports its requests as stuck.
-	hanging atomic.Bool
 }
 
 // watch looks at the shard's requests until it begins to stop.
@@ -45,9 +43,8 @@ func (t *tenure) watch(progressDeadline time.Duration) {
 			respondedAt = now
 		}
 		errors.add(now, succeeded, failed)
-		t.results.hanging.Store(now-respondedAt >= stalledAfter)
 		switch {
-		case t.results.hanging.Load():
+		case now-respondedAt >= stalledAfter:
 			shard.SetStall(t, "HANDLER_STUCK", "the shard has requests, but they hang or their callers give up first", respondedAt)
 		case errors.count >= stalledErrors && errors.last-errors.first >= stalledAfter:
 			shard.SetStall(t, "REQUESTS_FAILING", fmt.Sprintf("the shard's last %d requests have all failed", errors.count), errors.first)

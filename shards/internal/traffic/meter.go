@@ -5,14 +5,13 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/weir-project/weir/dispatcher/session"
-	"github.com/weir-project/weir/fence/clock"
 )
 
-// recentErrors is how long an error counts towards the spread of errors over shards and keys.
-const recentErrors = 30 * time.Second
+// recentErrors is how many of the latest errors count towards their spread over shards and keys. The leader needs as many to eject a
+// worker, so the keys that failed in an earlier outage do not make one bad key look like a broken worker.
+const recentErrors = 20
 
 // Meter is safe for concurrent use. The zero value is ready.
 type Meter struct {
@@ -51,9 +50,9 @@ func (m *Meter) Node() string {
 func (m *Meter) Fail(shard, key, detail string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.Failed.Add(1)
-	m.shards.add(shard)
-	m.keys.add(key)
+	number := m.Failed.Add(1)
+	m.shards.add(shard, number)
+	m.keys.add(key, number)
 	m.detail = detail
 }
 
@@ -61,9 +60,10 @@ func (m *Meter) Fail(shard, key, detail string) {
 func (m *Meter) Report() *session.Traffic {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	failed := m.Failed.Load()
 	return &session.Traffic{
-		Requests: m.Succeeded.Load() + m.Failed.Load(), Errors: m.Failed.Load(), Received: m.Received.Load(),
-		FailingShards: m.shards.count(), FailingKeys: m.keys.count(), Detail: m.detail, Unreached: m.Peers.unreached(),
+		Requests: m.Succeeded.Load() + failed, Errors: failed, Received: m.Received.Load(),
+		FailingShards: m.shards.count(failed), FailingKeys: m.keys.count(failed), Detail: m.detail, Unreached: m.Peers.unreached(),
 	}
 }
 
@@ -71,19 +71,19 @@ func (m *Meter) Report() *session.Traffic {
 type latest []sighting
 
 type sighting struct {
-	name string
-	at   time.Time
+	name   string
+	number uint64 // of the error
 }
 
-func (l *latest) add(name string) {
+func (l *latest) add(name string, number uint64) {
 	others := slices.DeleteFunc(*l, func(s sighting) bool { return s.name == name })
 	*l = others[max(0, len(others)+1-session.MaxSpread):]
-	*l = append(*l, sighting{name, clock.Wall()})
+	*l = append(*l, sighting{name, number})
 }
 
-func (l *latest) count() (recent uint32) {
+func (l *latest) count(failed uint64) (recent uint32) {
 	for _, s := range *l {
-		if clock.Wall().Sub(s.at) < recentErrors {
+		if failed-s.number < recentErrors {
 			recent++
 		}
 	}

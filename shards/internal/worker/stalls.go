@@ -37,6 +37,12 @@ func (s *Shard) SetStall(source any, reason, detail string, since time.Duration)
 // ClearStall withdraws a source's report, if it has made one.
 func (s *Shard) ClearStall(source any) { s.SetStall(source, "", "", 0) }
 
+// IsStalled reports whether any source has a report.
+func (s *Shard) IsStalled() bool {
+	_, found := s.stalls.oldest()
+	return found
+}
+
 func (s *stalls) swap(source any, next stall) (previous stall) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
