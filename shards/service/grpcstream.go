@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 )
 
 // KeyOfStream returns the key of a streaming gRPC call, or false for a call that any worker can serve. It must return the same result
@@ -75,11 +76,18 @@ func executeStream(r *request, handler func() error) error {
 		if panicked != nil {
 			panic(panicked) // for an outer interceptor that recovers
 		}
-		if !r.interrupted() && !errors.Is(err, ErrStopping) {
+		if !r.interrupted() && !r.tenure.hasCaused(err) {
 			return err
 		}
 	}
 	return codedError{ErrStopping, codes.Aborted}
+}
+
+// hasCaused reports whether a handler has returned because of the shard's stop. A stop cancels the contexts from [Keyed.Watch], and
+// clients do not retry the code Canceled.
+func (t *tenure) hasCaused(err error) bool {
+	canceled := errors.Is(err, context.Canceled) || status.Code(err) == codes.Canceled
+	return errors.Is(err, ErrStopping) || canceled && t.stopping.Err() != nil
 }
 
 // ownedStream is what the handler at the owner gets.

@@ -246,6 +246,24 @@ func TestAStreamingCallReachesTheOwnerAndEndsWithItsShard(t *testing.T) {
 	})
 }
 
+func TestAStreamThatReturnsTheErrorOfItsWatchIsAborted(t *testing.T) {
+	atBoth(t, "grpc", func(t *testing.T, w *world, entry, peer *member) {
+		c := w.counters()
+		w.stream = func(_ *member, ss grpc.ServerStream) error {
+			current, _, err := c.Watch(ss.Context(), "k")
+			if err != nil {
+				return err
+			}
+			_ = ss.SendMsg(wrapperspb.String("one"))
+			<-current.Done()
+			return current.Err()
+		}
+		watcher := w.openEcho(entry, "one")
+		w.Move("0", peer.Worker)
+		require.Equal(t, codes.Aborted, status.Code(watcher.RecvMsg(&wrapperspb.StringValue{})))
+	})
+}
+
 func TestAMisdirectedStreamLosesNoMessage(t *testing.T) {
 	for successor := range 2 {
 		inWorldOf(t, "grpc", 1, func(t *testing.T, w *world) {
