@@ -1,6 +1,10 @@
 package scheduler
 
-import "github.com/weir-project/weir/fsm"
+import (
+	"slices"
+
+	"github.com/weir-project/weir/fsm"
+)
 
 // After a handover, a service loads the shard's keys again, and their streams reconnect. If that happened to most shards at once, every
 // request would queue behind it. A plan therefore stops once it has reached interruptedPerPlan of the keys, so a whole group takes
@@ -25,4 +29,21 @@ func (p *planner) noteInterruption(shards ...fsm.DispatcherID) {
 			p.next.InterruptAtMS = max(p.nowMS, p.from.InterruptAtMS) + interruptEveryMS
 		}
 	}
+}
+
+// A service's shard may save its state when it stops, and has one stop grace for that. The shards of a worker share its connections, so
+// they would run out of time if they all stopped together. A worker therefore hands over its shards in about stopRounds parts, each when
+// earlier ones have stopped. One that is shutting down stops the rest by itself when its time is up.
+const stopRounds = 8
+
+func (p *planner) mayStopAnother(from fsm.Incarnation) bool {
+	if owner, _ := p.in.View.NodeOf(from); !owner.Receipts || p.ops.stopping[from] == 0 {
+		return true
+	}
+	// The worker's own count would shrink with each part, and so make the parts ever smaller.
+	workers, shards := slices.Concat(p.nodes, p.draining), 0
+	for _, n := range workers {
+		shards += n.dispatchers
+	}
+	return p.ops.stopping[from]*stopRounds*len(workers) < shards
 }

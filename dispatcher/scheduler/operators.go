@@ -12,6 +12,7 @@ type operatorStats struct {
 	reshards  int                     // splits and merges of shards, which the two fields above leave out
 	movesFrom map[fsm.NodeName]int    // moves by origin, including those that have already stopped there
 	leaving   map[fsm.Incarnation]int // placements that are being stopped, removed or moved away
+	stopping  map[fsm.Incarnation]int // those of them that a move has ordered to stop
 	// changes holds, by changefeed name, how many running placements each node will gain or lose.
 	changes map[string]map[fsm.Incarnation]int
 	// running are the oldest moves.
@@ -65,7 +66,7 @@ func (c *operatorStats) countMoveFrom(name fsm.NodeName) {
 func (c *operatorStats) add(view *fsm.View, op *fsm.Operator) {
 	if c.count == 0 {
 		c.leaving, c.changes = make(map[fsm.Incarnation]int), make(map[string]map[fsm.Incarnation]int)
-		c.arriving = make(map[fsm.Incarnation]bool)
+		c.arriving, c.stopping = make(map[fsm.Incarnation]bool), make(map[fsm.Incarnation]int)
 	}
 	c.count++
 	if op.Warming {
@@ -114,6 +115,9 @@ func (c *operatorStats) addMove(op *fsm.Operator) {
 	if !op.Moved {
 		c.leaving[op.FromIncarnation]++
 		c.change(op.Changefeed, op.FromIncarnation, -1)
+	}
+	if !op.Moved && !op.Warming {
+		c.stopping[op.FromIncarnation]++
 	}
 	if len(c.running) < movesPerPlan {
 		c.running = append(c.running, runningMove{op.Dispatcher, op.FromIncarnation, op.ToIncarnation, op.Moved})

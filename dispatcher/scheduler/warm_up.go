@@ -31,7 +31,7 @@ func (p *planner) steerWarmUps() {
 			p.propose(&fsm.CancelOperator{Op: op.ID}, "its destination is draining or shutting down")
 		case p.warmsUpInVain(op):
 			p.propose(&fsm.CancelOperator{Op: op.ID}, "its destination does not serve its requests")
-		case op.Warm && p.nodeOf[op.ToIncarnation] != nil && p.mayInterrupt():
+		case op.Warm && p.nodeOf[op.ToIncarnation] != nil && p.mayInterrupt() && p.mayStopAnother(op.FromIncarnation):
 			p.handOver(op)
 		}
 	}
@@ -144,6 +144,7 @@ func (p *planner) handOver(op *fsm.Operator) {
 	}
 	p.propose(&fsm.HandOver{Op: op.ID}, "its destination has warmed up")
 	p.ops.arriving[op.ToIncarnation] = true
+	p.ops.stopping[op.FromIncarnation]++
 	p.noteInterruption(op.Dispatcher)
 }
 

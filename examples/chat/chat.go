@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"io"
 	"log"
@@ -91,11 +92,15 @@ func (c *chat) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	// A caller that hangs up must not leave the commit in doubt.
 	number, err := c.post(context.WithoutCancel(r.Context()), roomName(r), string(text))
-	if err != nil {
+	switch {
+	case errors.Is(err, service.ErrNotExecuted): // the room was too busy, so the caller may send the message again
+		w.Header().Set(service.OutcomeHeader, "not-executed")
+		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+	case err != nil:
 		http.Error(w, err.Error(), http.StatusInternalServerError)
-		return
+	default:
+		_, _ = fmt.Fprintln(w, number) //nolint:gosec // a number is no markup
 	}
-	_, _ = fmt.Fprintln(w, number) //nolint:gosec // a number is no markup
 }
 
 func (c *chat) post(ctx context.Context, name, text string) (number int, err error) {

@@ -12,8 +12,10 @@ const ReasonFlushFailed = "FLUSH_FAILED"
 // flushRecords limits the ended placements that are searched.
 const flushRecords = 1_024
 
-// failedFlush reports the latest shard that has lost state in a planned stop. Its successor works, so nothing else would show that.
+// failedFlush reports the shards that have lost state in a planned stop. Their successors work, so nothing else would show that. In a
+// shutdown several usually fail together, and the numbers in the latest one's message must not pass for the whole loss.
 func (e *Evaluator) failedFlush() (Finding, bool) {
+	var failed []fsm.PlacementRecord // the latest first
 	read := 0
 	for r := range e.View.RecentPlacementsOf(e.group.ID) {
 		read++
@@ -21,14 +23,24 @@ func (e *Evaluator) failedFlush() (Finding, bool) {
 			break
 		}
 		if r.Reason == ReasonFlushFailed {
-			why := fmt.Sprintf("worker %s: %s", r.Node, fsm.DisplayText(r.Detail))
-			return Finding{
-				Reason: ReasonFlushFailed, NeedsAction: true, SinceMS: r.EndedMS, Detail: "state was lost on " + why, Cause: "On " + why + ".",
-				Summary:  fmt.Sprintf("Group %s has lost state that a shard held only in memory.", e.group.Name),
-				NextStep: "Read that worker's log, and repair the data. If the time ran out, raise StopGrace, or keep less unsaved state.",
-				Command:  "weir group get " + e.group.Name,
-			}, true
+			failed = append(failed, r)
 		}
 	}
-	return Finding{}, false
+	if len(failed) == 0 {
+		return Finding{}, false
+	}
+	why := fmt.Sprintf("worker %s: %s", failed[0].Node, fsm.DisplayText(failed[0].Detail))
+	f := Finding{
+		Reason: ReasonFlushFailed, NeedsAction: true, SinceMS: failed[len(failed)-1].EndedMS,
+		Summary: fmt.Sprintf("Group %s has lost state that a shard held only in memory.", e.group.Name),
+		Detail:  "state was lost on " + why, Cause: "On " + why + ".", Command: "weir group get " + e.group.Name,
+		NextStep: "Read the workers' logs, which have a line for each loss, and repair the data. If the time ran out, raise StopGrace, " +
+			"or keep less unsaved state. This report ends ten minutes after the last loss.",
+	}
+	if len(failed) > 1 {
+		f.Summary = fmt.Sprintf("Group %s has lost state that its shards held only in memory, in at least %d stops.", e.group.Name, len(failed))
+		f.Detail = fmt.Sprintf("state was lost in at least %d stops; the latest was on %s", len(failed), why)
+		f.Cause = "The latest was on " + why + "."
+	}
+	return f, true
 }

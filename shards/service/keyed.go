@@ -15,6 +15,8 @@ import (
 // ErrReload can be wrapped in the error of a [Keyed.Do] to say that the key's state may differ from the store.
 var ErrReload = errors.New("the state has to be loaded again")
 
+var errNoShard = errors.New("keyed state needs a Load function, and the context of a request that has passed the service's middleware")
+
 func isInDoubt(err error) bool {
 	return errors.Is(err, ErrReload) || errors.Is(err, sqlfence.ErrCommitUnknown)
 }
@@ -40,9 +42,41 @@ type Keyed[V any] struct {
 const exclusive = math.MaxInt32
 
 // Do calls f with the key's state, as [Owned.Do] would. It waits for its turn for at most Options.MaxHold, so that calls in a circle
-// fail instead of hanging. The state is loaded again after a panic, and after an error that matches [ErrReload] or shardsql.ErrCommitUnknown.
+// fail instead of hanging; the error then matches [ErrNotExecuted]. The state is loaded again, without Evict, after a panic and after an
+// error that matches [ErrReload] or shardsql.ErrCommitUnknown.
 func (k *Keyed[V]) Do(ctx context.Context, key string, f func(ctx context.Context, state V) error) error {
-	return k.use(ctx, key, func(ctx context.Context, _ *keyTable[V], e *keyEntry[V]) error { return f(ctx, e.state) })
+	return k.use(ctx, key, func(ctx context.Context, _ *keyTable[V], e *keyEntry[V]) error {
+		e.unsaved.Store(true)
+		return f(ctx, e.state)
+	})
+}
+
+// Unsaved lists the keys of the context's shard that have had a call of [Keyed.Do] since they were loaded or last saved with
+// [Keyed.Save], in no fixed order. It cannot know whether such a call has changed anything. It panics for a context without a shard.
+func (k *Keyed[V]) Unsaved(ctx context.Context) (keys []string) {
+	r := requestOf(ctx)
+	if r == nil {
+		panic(errNoShard)
+	}
+	for _, e := range k.tableOf(r.tenure).loadedEntries() {
+		if e.unsaved.Load() {
+			keys = append(keys, e.key)
+		}
+	}
+	return keys
+}
+
+// Save calls f with the key's state, while no other call has it. If f returns nil, [Keyed.Unsaved] no longer lists the key. Save does
+// nothing if the state is not in memory, and does not count as a use for MaxIdle.
+//
+// The state is kept after any error, because it is newer than the store. f must therefore be idempotent, like Evict, and is usually the
+// same function. Failures are logged, and become a stall of the shard if they go on.
+func (k *Keyed[V]) Save(ctx context.Context, key string, f func(ctx context.Context, s *shards.Shard, key string, state V) error) error {
+	r := requestOf(ctx)
+	if r == nil {
+		return errNoShard
+	}
+	return r.tenure.do(ctx, func(ctx context.Context) error { return k.tableOf(r.tenure).saveKey(ctx, key, f) })
 }
 
 // Watch returns the key's state for a stream or a [LongPoll], and keeps it in memory until ctx ends. It takes no turn, so with Serial, use the state only
@@ -70,7 +104,7 @@ func (k *Keyed[V]) use(ctx context.Context, key string, f func(context.Context, 
 	r := requestOf(ctx)
 	switch {
 	case r == nil || k.Load == nil:
-		return errors.New("keyed state needs a Load function, and the context of a request that has passed the service's middleware")
+		return errNoShard
 	case key != r.key && r.tenure.shard.Count() > 0 && !r.tenure.shard.Keys().Contains(key):
 		return fmt.Errorf("the key %q does not belong to shard %s; pass the request's key, or call the other key through a Client", key, r.tenure.shard.Name())
 	}

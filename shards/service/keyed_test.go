@@ -234,6 +234,74 @@ func TestALostCommitInBackgroundDropsOnlyItsKey(t *testing.T) {
 	}
 }
 
+func TestPeriodicSavingKeepsEveryKeyThroughLostCommits(t *testing.T) {
+	inWorldOf(t, "http", 1, func(t *testing.T, w *world) {
+		c := w.counters()
+		var saves atomic.Int64
+		save := func(_ context.Context, _ *shards.Shard, key string, n *int) error {
+			if c.broken.Load() {
+				return shardsql.ErrCommitUnknown
+			}
+			saves.Add(1)
+			c.stored.Store(key, *n)
+			return nil
+		}
+		w.configure = func(config *service.Config[string]) {
+			config.Background = func(ctx context.Context, _ *service.Owned[string]) error {
+				for sleep(ctx, time.Second) == nil {
+					for _, key := range c.Unsaved(ctx) {
+						_ = c.Save(ctx, key, save)
+					}
+				}
+				return nil
+			}
+		}
+		c.broken.Store(true)
+		a := w.start("a")
+		w.text(a, "key=k", nil)
+		w.text(a, "key=other", nil)
+		time.Sleep(40 * time.Second)
+		require.Equal(t, []string{"SHARD_STALLED"}, w.concerns())
+		require.Equal(t, "200 2", w.text(a, "key=k", nil))
+		c.broken.Store(false)
+		time.Sleep(10 * time.Second)
+		stored, _ := c.stored.Load("k")
+		require.Equal(t, 2, stored)
+		require.EqualValues(t, 2, saves.Load(), "a key is saved again only after another call")
+		require.Empty(t, w.concerns())
+		time.Sleep(30 * time.Second)
+		require.EqualValues(t, 1, c.inMemory.Load(), "saving does not keep the other key from being idle")
+	})
+}
+
+// All shards share one connection, and each needs it for a third of the stop grace.
+func TestAShutdownHandsOverShardsAsFastAsTheySave(t *testing.T) {
+	inWorldOf(t, "http", 6, func(t *testing.T, w *world) {
+		w.adjust = func(c *shards.Config) { c.StopGrace, c.WarmUpTimeout = 9*time.Second, 20*time.Second }
+		connection := make(chan struct{}, 1)
+		var saved atomic.Int64
+		w.configure = func(c *service.Config[string]) {
+			c.Flush = func(ctx context.Context, _ *service.Owned[string]) error {
+				connection <- struct{}{}
+				defer func() { <-connection }()
+				err := sleep(ctx, 3*time.Second)
+				if err == nil {
+					saved.Add(1)
+				}
+				return err
+			}
+		}
+		a := w.start("a")
+		w.Owner("g", "5")
+		time.Sleep(10 * time.Second)
+		w.configure = nil
+		w.start("b")
+		require.NoError(t, a.Stop())
+		require.EqualValues(t, 6, saved.Load())
+		require.Empty(t, w.concerns())
+	})
+}
+
 func TestAKeyWhoseTurnDoesNotEndIsReported(t *testing.T) {
 	inWorldOf(t, "http", 1, func(t *testing.T, w *world) {
 		c := w.counters()
@@ -309,14 +377,15 @@ func TestAStopSavesWhatEvictHasChangedInAnotherKeyed(t *testing.T) {
 	})
 }
 
-func TestTheLastWorkerReportsAFailedFlushBeforeItsGoodbye(t *testing.T) {
-	inWorldOf(t, "http", 1, func(t *testing.T, w *world) {
+func TestTheLastWorkerReportsEachFailedFlushBeforeItsGoodbye(t *testing.T) {
+	inWorldOf(t, "http", 3, func(t *testing.T, w *world) {
 		w.configure = func(c *service.Config[string]) {
 			c.Flush = func(context.Context, *service.Owned[string]) error { return errors.New("the store is down") }
 		}
 		a := w.start("a")
-		w.Owner("g", "0")
+		require.Equal(t, 3, w.shardsOf(a))
 		require.NoError(t, a.Stop())
 		require.Contains(t, w.concerns(), "FLUSH_FAILED")
+		require.Contains(t, fmt.Sprint(w.group().GetConcerns()), "in at least 3 stops")
 	})
 }

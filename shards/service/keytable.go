@@ -1,7 +1,6 @@
 package service
 
 import (
-	"cmp"
 	"container/list"
 	"context"
 	"fmt"
@@ -11,20 +10,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
-
-	"github.com/weir-project/weir/fence/clock"
 )
 
-const (
-	// evictAtOnce lets a stop save the default MaxKeys in the default grace, if each takes 50 ms.
-	evictAtOnce = 128
-	// evictRetry paces the evictions while the store fails.
-	evictRetry = time.Second
-)
-
-// keyTable holds the states of one [Keyed] in one tenure.
+// keyTable holds the states of one [Keyed] in one tenure. eviction.go saves and drops them.
 type keyTable[V any] struct {
 	Keyed[V]
 
@@ -34,6 +23,8 @@ type keyTable[V any] struct {
 	mu      sync.Mutex
 	entries map[string]*keyEntry[V]
 	unused  list.List // of the entries without pins, the oldest first
+	// failingSince is the time of the first failure to save a state since the last success, or zero.
+	failingSince time.Duration
 }
 
 // keyEntry is the state of one key.
@@ -41,6 +32,7 @@ type keyEntry[V any] struct {
 	key             string
 	entrance, turns *semaphore.Weighted
 	loaded          atomic.Bool
+	unsaved         atomic.Bool // see Keyed.Unsaved
 
 	// These change only in an exclusive turn. current ends when the state is obsolete.
 	state   V
@@ -55,6 +47,7 @@ type keyEntry[V any] struct {
 
 func (e *keyEntry[V]) drop() {
 	e.loaded.Store(false)
+	e.unsaved.Store(false)
 	e.outdate()
 }
 
@@ -141,99 +134,8 @@ func (t *keyTable[V]) acquire(ctx context.Context, turns *semaphore.Weighted, we
 	return nil
 }
 
-// sweep evicts states until the shard begins to stop.
-func (t *keyTable[V]) sweep(ctx context.Context) error {
-	ticker := clock.SystemTimers{}.NewTicker(max(t.MaxIdle/4, time.Millisecond))
-	defer ticker.Stop()
-	// A stop must not interrupt an eviction, which would leave its commit in doubt.
-	evicting := t.tenure.newRequest(context.WithoutCancel(ctx), "", outermost)
-	evicting.counted.Store(true) // as a part of the sweep, so that a stopping shard admits its calls
-	defer evicting.finish()
-	var failingSince time.Duration
-	for ctx.Err() == nil {
-		e := t.takeVictim()
-		if e == nil {
-			select {
-			case <-ctx.Done():
-			case <-t.crowded:
-			case <-ticker.C():
-			}
-			continue
-		}
-		err := t.evict(evicting, e)
-		t.unpin(e)
-		if err == nil {
-			failingSince = 0
-			t.tenure.state().ClearStall(t)
-			continue
-		}
-		t.tenure.state().Log().Warn("cannot evict a key's state; keeping it", "shard", t.tenure.shard.Name(), "error", err)
-		failingSince = cmp.Or(failingSince, t.now())
-		if t.now()-failingSince >= stalledAfter {
-			t.tenure.state().SetStall(t, "EVICTION_FAILING", "the state of unused keys cannot be saved: "+err.Error(), failingSince)
-		}
-		_ = clock.Sleep(ctx, clock.SystemTimers{}, evictRetry)
-	}
-	return ctx.Err()
-}
-
-// takeVictim returns a pinned entry with its exclusive turn, or nil if none is due.
-func (t *keyTable[V]) takeVictim() *keyEntry[V] {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.unused.Len() == 0 {
-		return nil
-	}
-	e, _ := t.unused.Front().Value.(*keyEntry[V])
-	if len(t.entries) <= t.MaxKeys && t.now()-e.usedAt < t.MaxIdle || !e.turns.TryAcquire(exclusive) {
-		return nil
-	}
-	t.unused.Remove(e.element)
-	e.pins++
-	return e
-}
-
-// evict ends the exclusive turn that the caller has taken.
-func (t *keyTable[V]) evict(ctx context.Context, e *keyEntry[V]) (err error) {
-	defer e.turns.Release(exclusive)
-	if !e.loaded.Load() {
-		return nil
-	}
-	if t.tenure.failed.Load() { // perhaps by the call that had the turn
-		return ErrStopping
-	}
-	if t.Evict != nil {
-		ctx, cancel := context.WithTimeout(ctx, t.tenure.desk.courier.MaxHold)
-		defer cancel()
-		err = recovering(func() error { return t.Evict(ctx, t.tenure.shard, e.key, e.state) })
-	}
-	if err == nil {
-		e.drop()
-	}
-	return err
-}
-
-func (t *keyTable[V]) countUnsaved() int { return len(t.unsaved()) }
-
-func (t *keyTable[V]) unsaved() []*keyEntry[V] {
-	if t.Evict == nil {
-		return nil
-	}
+func (t *keyTable[V]) loadedEntries() []*keyEntry[V] {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return slices.DeleteFunc(slices.Collect(maps.Values(t.entries)), func(e *keyEntry[V]) bool { return !e.loaded.Load() })
-}
-
-func (t *keyTable[V]) evictUnsaved(ctx context.Context) error {
-	var group errgroup.Group
-	group.SetLimit(evictAtOnce)
-	for _, e := range t.unsaved() {
-		group.Go(func() error {
-			if err := e.turns.Acquire(ctx, exclusive); err != nil {
-				return err
-			}
-			return t.evict(ctx, e)
-		})
-	}
-	return group.Wait()
 }

@@ -45,8 +45,9 @@ type Service[T any] struct {
 	config  Config[T]
 	courier *courier
 	desk    *desk
-	// unflushed is the latest failure of a flush.
-	unflushed atomic.Pointer[worker.FlushError]
+	// unflushed is the latest failure of a flush, and failedFlushes their number.
+	unflushed     atomic.Pointer[worker.FlushError]
+	failedFlushes atomic.Int64
 }
 
 // New returns a service without waiting for the servers. The caller must call Run, and then Close.
@@ -89,7 +90,7 @@ func (s *Service[T]) Run(ctx context.Context) error {
 	config, handler := s.Worker()
 	err := shards.Run(ctx, config, handler)
 	if unflushed := s.unflushed.Load(); unflushed != nil { // the cluster may have been unreachable
-		return errors.Join(err, unflushed)
+		return errors.Join(err, fmt.Errorf("stops that have lost state: %d; the latest: %w", s.failedFlushes.Load(), unflushed))
 	}
 	return err
 }
@@ -174,6 +175,7 @@ func (s *Service[T]) handle(parent context.Context, shard *shards.Shard) error {
 	s.desk.close(t)
 	if err := s.flush(owned); err != nil {
 		unflushed := &worker.FlushError{Err: fmt.Errorf("shard %s could not save its state before it stopped: %w", shard.Name(), err)}
+		s.failedFlushes.Add(1)
 		s.unflushed.Store(unflushed)
 		return unflushed
 	}

@@ -1,0 +1,4 @@
+CREATE TABLE views (
+    page  text PRIMARY KEY,
+    count bigint NOT NULL
+);
