@@ -39,6 +39,8 @@ type Config struct {
 
 	Timers clock.Timers
 	Logger hclog.Logger
+	// ChangeLogger gets the audit records of changes, at the level info. It may delay their calls. The default is Logger.
+	ChangeLogger hclog.Logger
 	// Wall returns the wall clock in Unix milliseconds. Log entries carry it for display.
 	Wall func() int64
 	// TimeLeft, if set, returns an upper bound on an incarnation's remaining lease. It is the retry delay of a rejected
@@ -83,7 +85,8 @@ type Limits struct {
 	Streams uint32
 	// Watchers bounds the concurrent Watch calls; default 10,000.
 	Watchers int
-	// WatchBuffer is the encoded size of the recent changes that all watchers share; default 16 MiB.
+	// WatchBuffer is the encoded size of the recent changes that all watchers share; default 4 MiB. They are kept decoded,
+	// which takes several times as much memory.
 	WatchBuffer int
 	// Call is the timeout of a call without a deadline; default 10 s.
 	Call time.Duration
@@ -116,7 +119,7 @@ func (l Limits) withDefaults() Limits {
 	if l.Streams == 0 {
 		l.Streams = 1024
 	}
-	l.Watchers, l.WatchBuffer = cmp.Or(l.Watchers, 10_000), cmp.Or(l.WatchBuffer, 16<<20)
+	l.Watchers, l.WatchBuffer = cmp.Or(l.Watchers, 10_000), cmp.Or(l.WatchBuffer, 4<<20)
 	set(&l.Call, 10*time.Second)
 	set(&l.Wait, 30*time.Second)
 	set(&l.Hello, 5*time.Second)

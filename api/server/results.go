@@ -50,6 +50,9 @@ func (f *failure) isDenial() bool {
 	}, f.reason)
 }
 
+// mayHaveApplied is true for an error of the transport too, because a caller can leave while its proposal commits.
+func (f *failure) mayHaveApplied() bool { return f.class == "" || f.class == outcome.Unknown.String() }
+
 // finish records the result of a call or a stream.
 func (in *intake) finish(ctx context.Context, resp any, err error) {
 	s, f := in.server, failure{reason: audit.OK}
@@ -66,7 +69,8 @@ func (in *intake) finish(ctx context.Context, resp any, err error) {
 	}
 	record := audit.Record{
 		Caller: in.caller, Method: in.method, Request: first.request, RequestID: first.id, Result: f.reason, Error: f.Problem(),
-		Routine: slices.Contains(roles, identity.Agent) || in.caller.Role == identity.Worker, Shard: s.shardNamedBy(first.request),
+		Routine: slices.Contains(roles, identity.Agent), InDoubt: err != nil && first.request != nil && f.mayHaveApplied(),
+		Shards: s.shardsNamedBy(first.request),
 	}
 	if p, ok := peer.FromContext(ctx); ok {
 		record.Address = p.Addr
@@ -87,19 +91,19 @@ func (in *intake) finish(ctx context.Context, resp any, err error) {
 	s.audit.Write(&record, clock.Wall())
 }
 
-// shardNamedBy returns GROUP/SHARD for the first shard that a request names by its id, or "".
-func (s *Server) shardNamedBy(req any) string {
-	named, _ := targetsOf(req)
-	id := fsm.DispatcherID(cmp.Or(named.dispatchers...))
-	if id == 0 {
-		return ""
+// shardsNamedBy returns GROUP/SHARD for each shard that a request names by its id.
+func (s *Server) shardsNamedBy(req any) (names []string) {
+	view, ok := s.host.Applied()
+	if !ok {
+		return nil
 	}
-	if view, ok := s.host.Applied(); ok {
-		if group, shard, ok := view.ShardOf(id); ok {
-			return group + "/" + shard
+	named, _ := targetsOf(req)
+	for _, id := range named.dispatchers {
+		if group, shard, ok := view.ShardOf(fsm.DispatcherID(id)); ok {
+			names = append(names, group+"/"+shard)
 		}
 	}
-	return ""
+	return names
 }
 
 // connectionRejected records a client that is turned away before its first call. It implements identity.RejectionFunc.

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -196,7 +197,7 @@ func (s *Server) assemble() {
 		Silent:     s.silent,
 		Leadership: func() host.Leadership { return host.Leadership(s.replica.Leadership()) },
 	})
-	s.audit = audit.New(c.Logger.Named("audit"))
+	s.audit = audit.New(c.Logger.Named("audit"), cmp.Or(c.ChangeLogger, c.Logger).Named("audit"))
 	s.tasks = taskboard.New(s.host)
 	s.jobs = jobs.New(jobs.Config{Host: s.host, Tasks: s.tasks, MaxCommand: s.limits.Command, HeardAge: s.heardAge})
 	s.inspector = inspector.New(s.host, s.tasks)

@@ -3,6 +3,7 @@
 package plane
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -47,6 +48,8 @@ type Config struct {
 	Timing fence.Timing
 	Wall   func() int64
 	Logger hclog.Logger
+	// ChangeLogger is optional; see server.Config.
+	ChangeLogger hclog.Logger
 }
 
 // Plane is one control-plane server: the replica, the leader's control loop and the API.
@@ -111,7 +114,7 @@ func New(cfg Config) (*Plane, error) {
 		ID: raft.ID, Listener: cfg.Listener, HTTP: cfg.HTTP, PeerDial: cfg.PeerDial, Backend: replica,
 		Sessions: leader, AcceptsSessions: leader.AcceptsSessions,
 		Exits: leader, Soft: softState{leader}, Timers: cfg.Timers, HistoryDir: cfg.HistoryDir,
-		Logger: cfg.Logger.Named("api"), Wall: cfg.Wall, TimeLeft: timeLeft(leader),
+		Logger: cfg.Logger.Named("api"), ChangeLogger: cmp.Or(cfg.ChangeLogger, cfg.Logger).Named("api"), Wall: cfg.Wall, TimeLeft: timeLeft(leader),
 		Tick: cfg.Timing.Tick, Heartbeat: cfg.Timing.Heartbeat, Version: version.String(),
 		Credentials: grpctls.New(cfg.TLS, cfg.Logger.Named("api")), PeerCredentials: grpctls.New(cfg.TLS, nil),
 	})

@@ -1,12 +1,14 @@
 // Package audit logs who has changed what, and who was denied.
 //
-// The log has a bounded rate, so that a flood cannot fill a disk. Two levels of token buckets keep a flood from hiding other records:
-// each source (a caller, a method and a result) has its own, and each of four classes has a larger one. Omitted records are counted, and
-// the counts are logged.
+// A call that may have changed something always gets a complete line. Whoever can make such calls can fill the Raft log as well, so a limit
+// would protect nothing. The other records are brief and have a bounded rate, so that a flood cannot fill a disk. Two levels of token
+// buckets keep it from hiding other records: each source (a caller, a method and a result) has its own, and each of two classes has a
+// larger one. Omitted records are counted, and the counts are logged.
 package audit
 
 import (
 	"net"
+	"strings"
 	"sync"
 	"time"
 
@@ -45,38 +47,32 @@ type Record struct {
 	// Request is nil if the call has ended before its request was decoded.
 	Request   proto.Message
 	RequestID string
-	// Shard is GROUP/SHARD if the request names a shard only by its id, which cannot be looked up once the shard is gone.
-	Shard string
+	// Shards has GROUP/SHARD for each shard that the request names only by its id, which cannot be looked up once the shard is gone.
+	Shards []string
 	// Result is OK or a reason code.
 	Result, Error string
 	Index         uint64
 	Replayed      bool
 	RejectedItems int
-	// Routine marks the calls that nodes make by themselves.
-	Routine bool
+	// Routine marks the calls that nodes make by themselves, and InDoubt a failed call that may have taken effect nevertheless.
+	Routine, InDoubt bool
 }
+
+func (r *Record) isChange() bool { return !r.Routine && (r.Result == OK || r.InDoubt) }
 
 type class int
 
 const (
-	byAdministrator class = iota
-	byTeam
-	byNode
+	byNode class = iota
 	failed
 	classes
 )
 
 func (r *Record) class() class {
-	switch {
-	case r.Result != OK:
-		return failed
-	case r.Routine:
+	if r.Result == OK {
 		return byNode
-	case r.Caller.Role.Limited():
-		return byTeam
-	default:
-		return byAdministrator
 	}
+	return failed
 }
 
 type source struct {
@@ -91,7 +87,7 @@ type allowance struct {
 
 // Log is safe for concurrent use.
 type Log struct {
-	logger hclog.Logger
+	logger, changes hclog.Logger
 
 	mu       sync.Mutex
 	classes  [classes]allowance
@@ -99,9 +95,9 @@ type Log struct {
 	reported time.Time
 }
 
-// New returns a log that writes at the level info.
-func New(logger hclog.Logger) *Log {
-	l := &Log{logger: logger, sources: map[source]*allowance{}}
+// New returns a log that writes at the level info. The changes go to a logger of their own, so that they need not share the other's level.
+func New(logger, changes hclog.Logger) *Log {
+	l := &Log{logger: logger, changes: changes, sources: map[source]*allowance{}}
 	for i := range l.classes {
 		l.classes[i].limiter = rate.NewLimiter(rate.Every(classEvery), classBurst)
 	}
@@ -110,24 +106,29 @@ func New(logger hclog.Logger) *Log {
 
 // Write logs a record, or counts it as omitted.
 func (l *Log) Write(r *Record, now time.Time) {
-	if !l.logger.IsInfo() || !l.admit(r, now) {
-		return
+	switch {
+	case r.isChange():
+		l.changes.Info("call", r.fields(complete)...)
+	case l.logger.IsInfo() && l.admit(r, now):
+		l.logger.Info("call", r.fields(brief)...)
 	}
+}
+
+func (r *Record) fields(size limits) []any {
 	fields := []any{"caller", nameOf(r.Caller)}
 	if r.Address != nil {
 		fields = append(fields, "address", r.Address.String())
 	}
 	fields = appendSet(fields, "via", r.Via)
 	fields = append(fields, "method", r.Method)
-	fields = appendSet(fields, "request", describe(r.Request))
-	fields = appendSet(fields, "shard", r.Shard)
-	fields = appendSet(fields, "request_id", redact.Truncated(r.RequestID, maxValue))
+	fields = appendSet(fields, "request", describe(r.Request, size))
+	fields = appendSet(fields, "shard", strings.Join(r.Shards[:min(len(r.Shards), size.items)], ","))
+	fields = appendSet(fields, "request_id", redact.Truncated(r.RequestID, size.value))
 	fields = append(fields, "result", r.Result)
 	fields = appendSet(fields, "index", r.Index)
 	fields = appendSet(fields, "replayed", r.Replayed)
 	fields = appendSet(fields, "rejected_items", r.RejectedItems)
-	fields = appendSet(fields, "detail", redact.Truncated(r.Error, maxValue))
-	l.logger.Info("call", fields...)
+	return appendSet(fields, "detail", redact.Truncated(r.Error, brief.value))
 }
 
 func appendSet[T comparable](fields []any, key string, value T) []any {

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/api/internal/audit"
+	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/internal/identity"
 )
 
@@ -20,7 +21,8 @@ func TestAFloodIsCountedAndHidesNoChange(t *testing.T) {
 	const calls = 100_000
 	for callers, mostLines := range map[int]int{1: 40, calls: 5100} {
 		var out bytes.Buffer
-		log, now := audit.New(hclog.New(&hclog.LoggerOptions{Output: &out})), time.Unix(1e9, 0)
+		logger := hclog.New(&hclog.LoggerOptions{Output: &out})
+		log, now := audit.New(logger, logger), time.Unix(1e9, 0)
 		for i := range calls {
 			now = now.Add(time.Millisecond)
 			caller := identity.Identity{Name: fmt.Sprint("g", i%callers), Role: identity.Worker}
@@ -40,4 +42,21 @@ func TestAFloodIsCountedAndHidesNoChange(t *testing.T) {
 		log.Write(&audit.Record{Caller: identity.Identity{Name: "ann", Role: identity.Operator}, Method: "RemoveGroup", Result: audit.OK}, now)
 		require.Contains(t, out.String(), "caller=ann.operator.weir method=RemoveGroup result=OK")
 	}
+}
+
+func TestEveryCallThatMayHaveTakenEffectHasACompleteLine(t *testing.T) {
+	var out bytes.Buffer
+	log, now := audit.New(hclog.NewNullLogger(), hclog.New(&hclog.LoggerOptions{Output: &out})), time.Unix(1e9, 0)
+	team := identity.Identity{Name: "ann", Role: identity.Operator}
+	names := make([]string, 200)
+	for i := range names {
+		names[i] = fmt.Sprint("customer-", i)
+	}
+	log.Write(&audit.Record{Caller: team, Request: &weirv1.ChangeShardsRequest{Remove: names}, Result: "DeadlineExceeded", InDoubt: true}, now)
+	require.Equal(t, len(names), strings.Count(out.String(), "remove=customer-"))
+	for range 6000 {
+		log.Write(&audit.Record{Caller: team, Result: audit.OK}, now)
+		log.Write(&audit.Record{Caller: team, Result: audit.OK, Routine: true}, now)
+	}
+	require.Equal(t, 6001, strings.Count(out.String(), "\n"))
 }

@@ -2,6 +2,7 @@ package audit
 
 import (
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 
@@ -11,28 +12,34 @@ import (
 	"github.com/weir-project/weir/internal/redact"
 )
 
-// These bound the description of a request, and the work for it.
-const (
-	maxRequest = 1024
-	maxValue   = 256
-	maxItems   = 8
+// limits bound the description of a request, and the work for it: its bytes, those of one value, and the items of a list.
+type limits struct{ request, value, items int }
+
+var (
+	brief = limits{request: 1024, value: 256, items: 8}
+	// complete relies on the limits of the request itself. The filter for secrets reads no longer value.
+	complete = limits{request: math.MaxInt, value: redact.MaxLine, items: math.MaxInt}
 )
 
 // describe returns the fields of a request as PATH=VALUE. Each value is filtered by itself, so a secret hides no other field.
-func describe(request proto.Message) string {
+func describe(request proto.Message, size limits) string {
 	if request == nil {
 		return ""
 	}
-	var d description
+	d := description{size: size}
 	d.message("", request.ProtoReflect())
 	text := strings.TrimSpace(d.String())
-	if len(text) > maxRequest {
-		return strings.ToValidUTF8(text[:maxRequest], "") + "..."
+	if len(text) > size.request {
+		return strings.ToValidUTF8(text[:size.request], "") + "..."
 	}
 	return text
 }
 
-type description struct{ strings.Builder }
+type description struct {
+	strings.Builder
+
+	size limits
+}
 
 func (d *description) message(prefix string, m protoreflect.Message) {
 	fields := m.Descriptor().Fields()
@@ -45,7 +52,7 @@ func (d *description) message(prefix string, m protoreflect.Message) {
 		case f.IsMap():
 			m.Get(f).Map().Range(func(key protoreflect.MapKey, value protoreflect.Value) bool {
 				d.text(path, key.String()+"="+value.String())
-				return d.Len() <= maxRequest
+				return d.Len() <= d.size.request
 			})
 		default:
 			d.value(path, f, m.Get(f))
@@ -54,17 +61,17 @@ func (d *description) message(prefix string, m protoreflect.Message) {
 }
 
 func (d *description) list(path string, f protoreflect.FieldDescriptor, items protoreflect.List) {
-	if items.Len() > maxItems {
+	if items.Len() > d.size.items {
 		d.text(path+".length", strconv.Itoa(items.Len()))
 	}
-	for i := range min(items.Len(), maxItems) {
+	for i := range min(items.Len(), d.size.items) {
 		d.value(path, f, items.Get(i))
 	}
 }
 
 func (d *description) value(path string, f protoreflect.FieldDescriptor, v protoreflect.Value) {
 	switch {
-	case d.Len() > maxRequest:
+	case d.Len() > d.size.request:
 	case f.Kind() == protoreflect.BytesKind, f.Message() != nil && f.Message().Name() == "Key": // the keys of a user's rows
 		d.text(path, redact.Placeholder)
 	case f.Message() != nil:
@@ -78,7 +85,7 @@ func (d *description) value(path string, f protoreflect.FieldDescriptor, v proto
 
 // text quotes a value that could pass for several fields.
 func (d *description) text(path, value string) {
-	value = redact.Truncated(redact.Argument(value[:min(len(value), redact.MaxLine)]), maxValue)
+	value = redact.Truncated(redact.Argument(value[:min(len(value), redact.MaxLine)]), d.size.value)
 	if strings.Contains(value, " ") || !strconv.CanBackquote(value) {
 		value = strconv.Quote(value)
 	}

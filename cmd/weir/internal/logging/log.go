@@ -21,11 +21,11 @@ const (
 	JSON Format = "json"
 )
 
-// flushTimeout is how long an exiting process waits for a stalled reader of its log.
+// flushTimeout is how long an exiting process, or an unfiltered logger, waits for a stalled reader of the log.
 const flushTimeout = time.Second
 
-// Log is the log of one process. It is safe for concurrent use. Logger, Dropped and the Flush methods accept a nil Log,
-// which discards all records.
+// Log is the log of one process. It is safe for concurrent use. Logger, Unfiltered, Dropped and the Flush methods accept a
+// nil Log, which discards all records.
 type Log struct {
 	format Format
 	queue  *queue
@@ -62,6 +62,14 @@ func (l *Log) Logger(name string) hclog.Logger {
 		return hclog.NewNullLogger()
 	}
 	return l.root.Named(name)
+}
+
+// Unfiltered returns a logger for records that must not be lost. It ignores the log's level, and waits for room unless the output is stalled.
+func (l *Log) Unfiltered(name string) hclog.Logger {
+	if l == nil {
+		return hclog.NewNullLogger()
+	}
+	return l.newLogger(patientWriter{l.queue}, hclog.Info).Named(name)
 }
 
 // Print writes a message of the command itself, such as the reason for its exit, regardless of the log's level. In a text

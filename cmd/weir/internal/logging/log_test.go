@@ -138,3 +138,28 @@ func TestJSONRecordsKeepUserTextAsText(t *testing.T) {
 		require.Contains(t, lines[1], `"@message":"weir: terminated"`)
 	})
 }
+
+func TestAnUnfilteredLoggerLosesRecordsOnlyToAStalledOutput(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		out := &output{resume: make(chan struct{})}
+		log := New(out, Text, "error")
+		logger, large := log.Unfiltered("audit"), strings.Repeat("x", queueBytes)
+		time.AfterFunc(flushTimeout/2, func() { close(out.resume) })
+		for range 4 {
+			logger.Info(large)
+		}
+		log.Flush()
+		require.Len(t, out.lines(), 4)
+		require.Zero(t, log.Dropped())
+
+		out.resume = make(chan struct{})
+		began := time.Now()
+		for range 6 {
+			logger.Info(large)
+		}
+		require.Less(t, time.Since(began), 2*flushTimeout)
+		require.EqualValues(t, 4, log.Dropped())
+		close(out.resume)
+		log.Flush()
+	})
+}

@@ -30,13 +30,26 @@ type queue struct {
 	gap     uint64        // lines dropped after the waiting records
 	dropped uint64        // all lines that were dropped or could not be written
 	drained chan struct{} // closed when the goroutine that writes has finished; nil if none is running
+	// taken is closed when that goroutine takes the next batch; nil if nobody waits for that. stalled means that it was awaited in vain.
+	taken   chan struct{}
+	stalled bool
 }
 
 // Write implements io.Writer. Each call must hold whole records, which are never split.
 func (q *queue) Write(record []byte) (int, error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.gap > 0 || len(q.waiting)+len(record) > queueBytes {
+	q.add(record)
+	return len(record), nil
+}
+
+// hasRoom admits a record of any size to an empty queue.
+func (q *queue) hasRoom(record []byte) bool {
+	return q.gap == 0 && (len(q.waiting) == 0 || len(q.waiting)+len(record) <= queueBytes)
+}
+
+func (q *queue) add(record []byte) {
+	if !q.hasRoom(record) {
 		q.gap += countLines(record)
 		q.dropped += countLines(record)
 	} else {
@@ -46,6 +59,30 @@ func (q *queue) Write(record []byte) (int, error) {
 		q.drained = make(chan struct{})
 		go q.drain()
 	}
+}
+
+// patientWriter waits for room in a queue, so that a burst of records slows their writers down instead of losing any. After waiting in vain
+// it drops records too, until the output accepts data again.
+type patientWriter struct{ *queue }
+
+// Write implements io.Writer.
+func (q patientWriter) Write(record []byte) (int, error) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for !q.hasRoom(record) && !q.stalled {
+		if q.taken == nil {
+			q.taken = make(chan struct{})
+		}
+		taken := q.taken
+		q.mu.Unlock()
+		select {
+		case <-taken:
+		case <-time.After(flushTimeout):
+		}
+		q.mu.Lock()
+		q.stalled = q.taken == taken
+	}
+	q.add(record)
 	return len(record), nil
 }
 
@@ -66,7 +103,11 @@ func (q *queue) nextBatch() []byte {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	batch := q.waiting
-	q.waiting = nil
+	q.waiting, q.stalled = nil, false
+	if q.taken != nil {
+		close(q.taken)
+		q.taken = nil
+	}
 	if q.gap > 0 {
 		batch = append(batch, q.notice(q.gap)...)
 		q.gap = 0

@@ -37,7 +37,7 @@ func Server(ctx context.Context, cfg ServerConfig) error {
 	}
 	logger := cfg.Log.Logger("server")
 	if timing.PausesAtLeaderChange() {
-		logger.Warn("writers may pause while the leader changes: the lease is shorter than a change may take; raise the agents' --lease",
+		logger.Warn("writers may pause while the leader changes, unless the leases of all agents and workers are longer than a change may take",
 			"lease", timing.Lease, "change", timing.NeededForLeaderChange())
 	}
 	sec, err := cfg.security(logger)
@@ -67,6 +67,7 @@ func Server(ctx context.Context, cfg ServerConfig) error {
 	p, err := plane.New(plane.Config{
 		Raft: cfg.raft(), Join: cfg.Join, Open: openReplica, Listener: listener, Clock: clock.System(), Timers: alignedTimers{origin: time.Now()},
 		Timing: timing, Wall: wallMS, Logger: logger, TLS: sec.store, HTTP: web, HistoryDir: filepath.Join(cfg.DataDir, "history"),
+		ChangeLogger: cfg.Log.Unfiltered("server"),
 	})
 	if err != nil {
 		return err
