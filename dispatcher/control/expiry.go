@@ -34,7 +34,7 @@ func (r *leaderTerm) expire(ctx context.Context) error {
 		return nil
 	}
 	nodes := leased(view)
-	r.noteLeases(nodes, view.DispatcherCount())
+	r.noteLeases(nodes)
 	due := r.tracker.Due(now, nodes)
 	r.listening.noteDue(due)
 	due = r.spareFailsafeWorkers(view, due, now)

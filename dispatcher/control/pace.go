@@ -59,16 +59,16 @@ func (f fleetPace) of(lease, age time.Duration) heartbeatPace {
 	return heartbeatPace{period: period, next: max(wave+period-f.position, time.Millisecond)}
 }
 
-// commitTimeout returns how long a proposal or a quorum check may take before the leader gives up on it. That is normally half of the
-// servers' own lease. With many nodes or dispatchers, the leader can be that slow merely because it is busy, and a successor would be
-// busier still, with every worker reconnecting. It therefore waits for a third of the fleet's shortest lease, if that is longer.
+// commitTimeout returns how long a proposal or a quorum check may take before the leader gives up on it. That is half of the servers'
+// own lease, or a third of the nodes' shortest lease if that is longer. A leader can be slow because it is busy, or its machine is.
+// Stepping down earlier would save no lease, and a successor would be busier still, with every worker reconnecting.
 func (r *leaderTerm) commitTimeout() time.Duration {
 	return max(r.cfg.Timing.StepDownAfter(), r.commitPatience())
 }
 
 func (r *leaderTerm) commitPatience() time.Duration { return time.Duration(r.shortestLease.Load()) / 3 }
 
-// CommitPatience returns how long the leader of a large fleet should wait for a commit before it steps down, and otherwise zero.
+// CommitPatience returns how long the leases of the nodes let the leader wait for a commit before it steps down, or zero without nodes.
 func (l *Leader) CommitPatience() time.Duration {
 	if r := l.current(); r != nil {
 		return r.commitPatience()
@@ -76,12 +76,9 @@ func (l *Leader) CommitPatience() time.Duration {
 	return 0
 }
 
-// manyDispatchers is the size of a state whose garbage collection alone can delay a commit by a good part of a second.
-const manyDispatchers = 100_000
-
-func (r *leaderTerm) noteLeases(nodes []fence.Node, dispatchers int) {
+func (r *leaderTerm) noteLeases(nodes []fence.Node) {
 	var shortest time.Duration
-	if len(nodes) > heartbeatsPerSecond || (len(nodes) > 0 && dispatchers > manyDispatchers) {
+	if len(nodes) > 0 {
 		shortest = slices.MinFunc(nodes, func(a, b fence.Node) int { return cmp.Compare(a.Lease, b.Lease) }).Lease
 	}
 	r.shortestLease.Store(int64(min(shortest, stuckAfter)))

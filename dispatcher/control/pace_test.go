@@ -13,7 +13,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-func TestOnlyTheLeaderOfALargeFleetWithLongLeasesWaitsLongerForACommit(t *testing.T) {
+func TestTheLeaderWaitsLongerForACommitIfAllLeasesAreLong(t *testing.T) {
 	workers := func(n int, lease time.Duration) []fence.Node { return slices.Repeat([]fence.Node{{Lease: lease}}, n) }
 	r := &leaderTerm{cfg: &Config{Timing: fence.DefaultTiming()}}
 	for _, c := range []struct {
@@ -24,15 +24,11 @@ func TestOnlyTheLeaderOfALargeFleetWithLongLeasesWaitsLongerForACommit(t *testin
 		{workers(1000, 9*time.Second), 3 * time.Second},
 		{workers(1000, 30*time.Second), stuckAfter / 3},
 		{append(workers(1000, 9*time.Second), fence.Node{Lease: 2 * time.Second}), time.Second},
-		{workers(100, 9*time.Second), time.Second},
+		{workers(1, 9*time.Second), 3 * time.Second},
 	} {
-		r.noteLeases(c.nodes, manyDispatchers)
+		r.noteLeases(c.nodes)
 		require.Equal(t, c.want, r.commitTimeout())
 	}
-	r.noteLeases(workers(1, 9*time.Second), manyDispatchers+1)
-	require.Equal(t, 3*time.Second, r.commitTimeout())
-	r.noteLeases(nil, manyDispatchers+1)
-	require.Equal(t, time.Second, r.commitTimeout())
 }
 
 func TestABulkEntryDoesNotMakeTheLeaderStepDown(t *testing.T) {
