@@ -25,6 +25,10 @@ const (
 	reasonDataRepaired      = "SERVER_DATA_REPAIRED"
 )
 
+// restartMS is how long a server may be away before that needs a person, while the others have a leader. It allows for a planned restart
+// of its machine, or for a pod that moves with its volume.
+const restartMS = 120_000
+
 // dialPrefix matches the part of a connection error that repeats the address.
 var dialPrefix = regexp.MustCompile(`dial tcp \S+: (connect: )?`)
 
@@ -93,7 +97,10 @@ func (c *concernList) checkMember(m *weirv1.Member) {
 	var predicate string
 	switch disk := m.GetDisk(); {
 	case !m.GetReachable():
-		x.Severity, x.Reason = actionRequired, reasonServerUnreachable
+		x.Reason = reasonServerUnreachable
+		if sinceMS, open := c.server.history.ConcernSince(x.GetReason(), x.GetSubject()); !c.hasLeader() || open && c.nowMS-sinceMS >= restartMS {
+			x.Severity = actionRequired
+		}
 		x.Cause = advice.Sentence(dialPrefix.ReplaceAllString(m.GetError(), ""))
 		predicate, x.NextStep = c.server.explainUnreachable(fsm.ServerID(m.GetId()))
 	case disk.GetState() == weirv1.DiskState_DISK_STATE_LOW || disk.GetState() == weirv1.DiskState_DISK_STATE_FULL:

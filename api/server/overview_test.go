@@ -192,12 +192,12 @@ func TestConcernsNameTheNextStep(t *testing.T) {
 		require.NoError(t, c.Stop("s2"))
 		got := concerns()
 		require.ElementsMatch(t, []string{
-			"2 SERVER_UNREACHABLE server s2|weir cluster status|",
+			"1 SERVER_UNREACHABLE server s2|weir cluster status|",
 			"2 DRAIN_BLOCKED node n1|weir node clear n1|",
 			fmt.Sprintf("2 OPERATOR_STUCK add operator %s|weir operator explain %[1]s|", op),
 			`2 MISMATCH changefeed b|weir changefeed resume b|ALTER TABLE "t" ADD COLUMN "c" numeric(9,2)`,
 			"1 NODE_FENCED node n2||",
 		}, got)
-		require.Contains(t, got[4], "NODE_FENCED", "warnings come last")
+		require.Regexp(t, "^1 ", got[3], "warnings come last")
 	})
 }

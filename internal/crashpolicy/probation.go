@@ -15,6 +15,23 @@ type Workers struct {
 	// Last is the latest one's name, and Cause how it has ended, if it has said so.
 	Last  fsm.NodeName
 	Cause string
+
+	// crashedMS has the time of each crash, like FirstMS. It is empty at level 5.
+	crashedMS []uint64
+}
+
+// OutlivedAt returns the age at which a worker has clearly outlived them.
+func (w Workers) OutlivedAt() uint64 { return outliveMS(w.LifeMS) }
+
+// After returns the part of the series that follows a time.
+func (w Workers) After(ms uint64) Workers {
+	for len(w.crashedMS) > 0 && w.crashedMS[0] < ms {
+		w.Count, w.crashedMS = w.Count-1, w.crashedMS[1:]
+		if len(w.crashedMS) > 0 {
+			w.FirstMS = w.crashedMS[0]
+		}
+	}
+	return w
 }
 
 func (w *Workers) add(l *loss) {
@@ -29,6 +46,7 @@ func (w *Workers) add(l *loss) {
 		w.LifeMS = max(w.LifeMS, l.lifeMS())
 	}
 	w.Count++
+	w.crashedMS = append(w.crashedMS, minus(l.EndedMS, l.undetectedMS()))
 	w.LastMS, w.Last, w.Cause = l.EndedMS, l.Node, l.Cause
 }
 

@@ -48,8 +48,24 @@ func (e *Evaluator) isolationExplains(c *census) bool {
 }
 
 func (e *Evaluator) inCrashLoop() bool {
-	c := &e.crashes.Workers
+	c := e.crashSeries()
 	return c.Count >= crashpolicy.Repeated && e.meta.TimeMS-c.LastMS <= min(c.LifeMS+crashingMS, maxCrashingMS)
+}
+
+// crashSeries returns the crashes since the start of the newest worker that has not shared their fate. Where deploys are frequent, all
+// workers are young, so unrelated kills would otherwise look like a release that keeps crashing.
+func (e *Evaluator) crashSeries() crashpolicy.Workers {
+	all := e.crashes.Workers
+	if all.Count < crashpolicy.Repeated {
+		return all
+	}
+	var survivorMS uint64
+	for n := range e.View.Workers(e.group.Name) {
+		if n.Status == fsm.NodeStatusGone || e.heard(n.Incarnation) && e.meta.TimeMS-n.RegisteredMS >= all.OutlivedAt() {
+			survivorMS = max(survivorMS, n.RegisteredMS)
+		}
+	}
+	return all.After(survivorMS)
 }
 
 func (e *Evaluator) isolationDetail(row fsm.Dispatcher) string {
@@ -68,7 +84,7 @@ func (e *Evaluator) isolationDetail(row fsm.Dispatcher) string {
 
 // crashingWorkers reports a crash loop of the group's workers, even if other workers run all shards.
 func (e *Evaluator) crashingWorkers(shards *census) (Finding, bool) {
-	c := e.crashes.Workers
+	c := e.crashSeries()
 	if !e.inCrashLoop() {
 		return Finding{}, false
 	}

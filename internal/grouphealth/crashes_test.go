@@ -125,3 +125,23 @@ func TestShardsThatAlwaysCrashTogetherNeedAnotherWorker(t *testing.T) {
 	}
 	require.Contains(t, fmt.Sprint(s.health(session.Progress{}).Findings), "so add a worker")
 }
+
+func TestKillsAmongCleanExitsAreNoCrashLoop(t *testing.T) {
+	s := newScene(t)
+	s.start()
+	for range 5 {
+		deployed := s.register()
+		s.pass(20)
+		s.apply(&fsm.Goodbye{Node: deployed.Name, Incarnation: deployed.Incarnation})
+		killed := s.register()
+		s.pass(20)
+		s.exit(killed)
+		require.Empty(t, s.health(session.Progress{}).Findings)
+		s.pass(300)
+	}
+	for range 3 {
+		s.pass(1)
+		s.exit(s.register())
+	}
+	require.Equal(t, ReasonWorkersCrashing, s.health(session.Progress{}).Findings[0].Reason)
+}

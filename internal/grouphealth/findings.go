@@ -48,6 +48,7 @@ func (e *Evaluator) findings(c *census) []Finding {
 	crashing, isCrashing := e.crashingWorkers(c)
 	doubtsIsolation := isCrashing && c.isolated.count > 0 && !e.isolationExplains(c)
 	if doubtsIsolation {
+		crashing.SinceMS = min(crashing.SinceMS, c.isolated.sinceMS)
 		add(crashing, patienceMS)
 	}
 	for _, problem := range []struct {

@@ -123,6 +123,18 @@ func TestANewTableIsAConcernOnlyIfItDoesNotStart(t *testing.T) {
 	require.Equal(t, "weir dispatcher explain 3", f.expectConcern(Retrying, ReasonNotRunning, "replicated").Command)
 }
 
+func TestATableThatStartsAtASchemaChangeIsNoRetry(t *testing.T) {
+	f := newFixture(t, fsm.At(1))
+	feed, _ := f.state.Changefeed("f")
+	_, hash := f.state.RunningSet(feed.ID, f.inc)
+	minimums := []fsm.NodeMinimum{{Incarnation: f.inc, SetHash: hash, Minimum: fsm.At(5)}}
+	f.apply(&fsm.AdvanceCheckpoint{Changefeed: feed.ID, Run: feed.Run, To: fsm.At(5), Nodes: minimums})
+	f.apply(&fsm.AddTables{Changefeed: "f", Start: fsm.Position{TS: 9, Stage: fsm.StageDDL}, Tables: []fsm.TableSpec{{Schema: "public", Name: "u"}}})
+	f.expect(OK, "")
+	f.wait(5)
+	f.expect(Retrying, ReasonNotRunning)
+}
+
 func TestANewLeaderKnowsTheLagFromBeforeAStall(t *testing.T) {
 	f := newFixture(t, fsm.At(1))
 	f.wait(100)

@@ -131,8 +131,9 @@ func (e *evaluation) inHandover(table fsm.Table, row fsm.Dispatcher) bool {
 	if e.meta.TimeMS-row.PhaseMS >= handoverMS {
 		return false
 	}
-	// Without a history the dispatcher is new. If its table has replicated before, a split or merge created it.
-	planned := e.feed.WatermarkAt > max(table.CreatedAt, e.feed.StatusAt)
+	// Without a history the dispatcher is new. If its table has replicated before, a split or merge created it. If it starts at a schema
+	// change, that has added its table, as for each new partition.
+	planned := e.feed.WatermarkAt > e.feed.StatusAt && (e.feed.WatermarkAt > table.CreatedAt || row.Position.Stage == fsm.StageDDL)
 	for r := range e.View.History(row.ID) {
 		planned = r.HasRun && r.EndedAt > e.feed.StatusAt && (r.Reason == fsm.EndedByOperator || r.Reason == fsm.EndedByGoodbye)
 	}

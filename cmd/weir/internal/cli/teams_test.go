@@ -30,6 +30,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/identity"
+	"github.com/weir-project/weir/internal/testing/cluster"
 )
 
 // teamRules states what each method does for a team's certificate, independently of the server.
@@ -412,6 +413,18 @@ func TestAnEmptyGroupYieldsNoUnlimitedCertificate(t *testing.T) {
 	require.NoError(t, err)
 	defer store.Close()
 	require.Equal(t, want, store.Expiries()[0].Of)
+}
+
+func TestAnAbsentServerRequiresActionOnlyAfterTheTimeOfARestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newSharedCluster(t)
+		absent := slices.IndexFunc(c.Servers, func(s *cluster.Server) bool { return s != c.leader && s != c.follower })
+		c.Servers[absent].Crash()
+		time.Sleep(100 * time.Second)
+		require.Regexp(t, `Warning: Server \S+ does not respond`, c.run("cluster concerns").stdout)
+		time.Sleep(30 * time.Second)
+		require.Regexp(t, `Action required: Server \S+ does not respond`, c.run("cluster concerns").stdout)
+	})
 }
 
 func TestTheAuditLogHasChangesAndDenials(t *testing.T) {
