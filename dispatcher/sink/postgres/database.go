@@ -22,7 +22,7 @@ func dialect() *replica.Database {
 		Table:      sinkTable, QuoteTable: quoteTable, Quote: quote, SameName: same, BadName: badName,
 		FoldTable: func(name string) string { return name },
 		Declare:   declaredType, IsLossless: isLossless, IsPermanent: isPermanent, BarriersUsable: barriersUsable(), RetryLocks: retryLocks,
-		IsTableFailure: isTableFailure, IsDenied: isDenied, DropForeignKeys: dropForeignKeys,
+		IsTableFailure: isTableFailure, IsDenied: isDenied, DropForeignKeys: dropForeignKeys, RecordsDeletable: recordsDeletable(),
 		MetadataExists: metadataExists(), DropExpression: dropExpression, Expressions: expressions, HasExactKeys: hasExactKeys,
 		Partitions: partitions{}, Enums: enums{}, IsTimeout: isTimeout, Lock: "LOCK TABLE",
 		StagingApart: stagingApart, IsConflict: isConflict, DeferConstraints: "SET CONSTRAINTS ALL DEFERRED",

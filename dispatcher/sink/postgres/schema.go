@@ -80,3 +80,8 @@ func barriersUsable() string {
 	return "SELECT coalesce(has_table_privilege(t, 'SELECT') AND has_table_privilege(t, 'INSERT'), false) " +
 		"FROM " + metadataOID("'"+replica.BarrierTable+"'") + " AS t"
 }
+
+func recordsDeletable() string {
+	may := func(table string) string { return "has_table_privilege(" + metadataOID("'"+table+"'") + ", 'DELETE')" }
+	return "SELECT " + may(replica.DDLTable) + " AND coalesce(" + may(replica.BarrierTable) + ", true)"
+}

@@ -98,14 +98,19 @@ func decodeBarrier(ts uint64, document []byte) dispatcher.RecordedBarrier {
 	return b
 }
 
-func (d *Database) barriersUsable(ctx context.Context, tx sqltoken.Tx) (usable bool, err error) {
-	if d.BarriersUsable == "" {
+func (d *Database) barriersUsable(ctx context.Context, tx sqltoken.Tx) (bool, error) {
+	return d.allows(ctx, tx, d.BarriersUsable)
+}
+
+// allows runs a query for the account's privileges. An empty one stands for a database that needs none.
+func (d *Database) allows(ctx context.Context, tx sqltoken.Tx, query string) (allowed bool, err error) {
+	if query == "" {
 		return true, nil
 	}
-	if err := tx.QueryRowContext(ctx, d.BarriersUsable).Scan(&usable); err != nil {
-		return false, fmt.Errorf("look for table %s: %w", BarrierTable, err)
+	if err := tx.QueryRowContext(ctx, query).Scan(&allowed); err != nil {
+		return false, fmt.Errorf("look up the privileges for %s and %s: %w", DDLTable, BarrierTable, err)
 	}
-	return usable, nil
+	return allowed, nil
 }
 
 // recordSpec stores the barrier's spec, unless it is stored already. It also runs for a schema change that is recorded in

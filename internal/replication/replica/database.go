@@ -46,6 +46,8 @@ type Database struct {
 	RetryStatement func(ctx context.Context, tx sqltoken.Tx, statement func() error) error
 	// BarriersUsable queries whether [BarrierTable] exists and allows SELECT and INSERT. If empty, it always does.
 	BarriersUsable string
+	// RecordsDeletable queries whether [DDLTable], and [BarrierTable] if it exists, allow DELETE. If empty, they always do.
+	RecordsDeletable string
 	// IsPermanent reports whether an error is a rejection of the statement that a retry cannot fix.
 	IsPermanent func(error) bool
 	// IsTimeout reports whether the server has cancelled a statement for taking too long, other than in a wait for a lock. It is

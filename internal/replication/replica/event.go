@@ -48,6 +48,9 @@ type Event struct {
 	resumed        bool
 	step           string
 	committedSteps int // DDL statements that committed implicitly and cannot be rolled back
+	// previousForeign is the ts of the record that this one replaces, or zero. foreign means that the next may replace this one; see prune.go.
+	previousForeign uint64
+	foreign         bool
 }
 
 // run applies and records the event. If it is already recorded, run returns true without applying it.
@@ -114,6 +117,9 @@ func (e *Event) record(ctx context.Context) error {
 	if err := e.recordSpec(ctx); err != nil {
 		return err
 	}
+	if err := e.prune(ctx); err != nil {
+		return err
+	}
 	key := &e.DDL.Key
 	return e.db.exec(ctx, e.Tx, "INSERT INTO "+DDLTable+" (cluster, changefeed, run, ts, stage, statement, epoch, claim) "+
 		"VALUES (?, ?, ?, ?, ?, ?, ?, ?)",
@@ -132,20 +138,21 @@ func (e *Event) statement() string {
 
 // deleteRecords deletes a changefeed's barrier records.
 func (d *Database) deleteRecords(ctx context.Context, tx sqltoken.Tx, spec *dispatcher.SinkSpec) error {
-	usable, err := d.barriersUsable(ctx, tx)
-	if err != nil {
+	if err := d.exec(ctx, tx, "DELETE FROM "+SyncPointTable+ofChangefeed, spec.Cluster, spec.Changefeed); err != nil {
 		return err
 	}
-	tables := []string{DDLTable, SyncPointTable}
-	if usable {
-		tables = append(tables, BarrierTable)
+	return d.deleteBarriers(ctx, tx, ofChangefeed, spec.Cluster, spec.Changefeed)
+}
+
+// deleteBarriers deletes the records of schema changes, and their specs.
+func (d *Database) deleteBarriers(ctx context.Context, tx sqltoken.Tx, where string, args ...any) error {
+	if err := d.exec(ctx, tx, "DELETE FROM "+DDLTable+where, args...); err != nil {
+		return err
 	}
-	for _, table := range tables {
-		if err := d.exec(ctx, tx, "DELETE FROM "+table+" WHERE cluster = ? AND changefeed = ?", spec.Cluster, spec.Changefeed); err != nil {
-			return err
-		}
+	if usable, err := d.barriersUsable(ctx, tx); !usable {
+		return err
 	}
-	return nil
+	return d.exec(ctx, tx, "DELETE FROM "+BarrierTable+where, args...)
 }
 
 // change applies the schema change. A permanent database error, caused for example by an index added at the sink, is

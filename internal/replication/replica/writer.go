@@ -71,6 +71,8 @@ type Writer struct {
 	checks  *tableCheck
 	claims  *claimer
 	batches *batchWriter
+	// lastForeign is the ts of the latest record that it has written, if the next one may replace that; see prune.go.
+	lastForeign uint64
 }
 
 var _ dispatcher.SpanWriter = (*Writer)(nil)
@@ -113,12 +115,13 @@ func (w *Writer) Claim(ctx context.Context, token dispatcher.Token, start fsm.Po
 
 // WriteDDL applies a schema change or records a sync point, at most once; see [dispatcher.SpanWriter].
 func (w *Writer) WriteDDL(ctx context.Context, ddl dispatcher.DDL, allow func() error) (done bool, err error) {
-	event := WriteEvent{Op: OpDDL, Resume: ddl.Key.Position}
+	event, foreign := WriteEvent{Op: OpDDL, Resume: ddl.Key.Position}, false
 	err = w.calls.call(ctx, &event, func(ctx context.Context) (err error) {
 		e := Event{
 			Spec: &w.cfg.Spec, Token: w.guard.Token(), DDL: &ddl, db: w.cfg.Database, dialect: w.cfg.Dialect,
-			transactional: w.cfg.Exclusive == nil, stages: w.stages,
+			transactional: w.cfg.Exclusive == nil, stages: w.stages, previousForeign: w.lastForeign,
 		}
+		defer func() { foreign = e.foreign }()
 		if w.cfg.Exclusive != nil && ddl.Key.Position.Stage == fsm.StageDDL {
 			done, err = w.applyJournaled(ctx, &e, &event, allow)
 			return err
@@ -133,7 +136,10 @@ func (w *Writer) WriteDDL(ctx context.Context, ddl dispatcher.DDL, allow func() 
 		})
 	})
 	if err == nil && ddl.Key.Position.Stage == fsm.StageDDL {
-		w.loss.lastRecorded = ddl.Key.Position.TS
+		w.loss.lastRecorded, w.lastForeign = ddl.Key.Position.TS, 0
+		if foreign {
+			w.lastForeign = ddl.Key.Position.TS
+		}
 	}
 	return done && err == nil, err
 }

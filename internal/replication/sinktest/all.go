@@ -45,6 +45,7 @@ func All(t *testing.T, fixture func(testing.TB) *Fixture, only ...string) {
 		{"similar table names", similarTables},
 		{"a delete does not cascade", keepsReferencingRows},
 		{"the history lists barriers", historyListsBarriers},
+		{"only the last change of a foreign table keeps its record", foreignRecords},
 		{"claims after a restore", claimsAfterRestore},
 		{"lost writes are noticed", lostWrites},
 		{"lost pages are noticed", lostPages},

@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/fsm"
 )
 
@@ -45,6 +46,23 @@ func historyListsBarriers(t *testing.T, p *Fixture) {
 	f.Run++
 	f.OpenTrigger()
 	require.Empty(t, f.history(At(0)).Barriers)
+}
+
+func foreignRecords(t *testing.T, p *Fixture) {
+	f := NewFeed(t, p, "shop")
+	Write(t, f.Table("former"), 1, Put(1, "a"))
+	for ts, table := range []string{2: "scratch", 3: "former", 4: "scratch", 5: "other", 6: "scratch"} {
+		if table == "" {
+			continue
+		}
+		ddl := DDL(uint64(ts), "truncate "+table)
+		ddl.Change = schema.Change{Kind: schema.KindNothing} // as for any table that the changefeed does not replicate now
+		_, err := f.Trigger.WriteDDL(t.Context(), ddl, Always)
+		require.NoError(t, err)
+	}
+	for _, records := range []string{"weir_ddl", "weir_barriers"} {
+		require.Equal(t, []string{"3", "6"}, p.Query(t, "SELECT ts FROM "+records+" ORDER BY ts"))
+	}
 }
 
 func claimsAfterRestore(t *testing.T, p *Fixture) {

@@ -99,7 +99,8 @@ func nodeWorkMetrics() []family[dispatcher.Status] {
 				emit(float64(s.Counters.Failed), dispatcher.CallFailed.String())
 			}),
 		counter("weir_node_rows_written_total", "Row changes that sinks have accepted.", func(s status) uint64 { return s.Counters.Rows }),
-		labeled(prometheus.CounterValue, "weir_node_changefeed_rows_written_total", "Row changes that a changefeed's sink has accepted.",
+		labeled(prometheus.CounterValue, "weir_node_changefeed_rows_written_total",
+			"Row changes that a changefeed's sink has accepted. The series of a removed changefeed lasts until the agent restarts.",
 			[]string{"changefeed"}, func(s status, emit func(float64, ...string)) {
 				for feed, rows := range s.ChangefeedRows {
 					emit(float64(rows), feed)
