@@ -31,7 +31,7 @@ func (c Config) lockDirs(getenv func(string) string) []string {
 		dir = cmp.Or(dir, NoLockDir)
 	}
 	dir = cmp.Or(dir, getenv("WEIR_LOCK_DIR"))
-	switch dir {
+	switch strings.ToLower(dir) {
 	case NoLockDir:
 		return nil
 	case "":
@@ -50,7 +50,7 @@ func newExitProof(config Config, api *connection) *exitProof {
 	var err error
 	p.member, err = config.Process.exits.Join(exitproof.Config{
 		Dirs: dirs, Scope: config.Group + " " + strings.Join(slices.Sorted(slices.Values(api.addresses)), " "),
-		CrashReports: os.Getenv("WEIR_CRASH_REPORTS") == "on",
+		CrashReports: strings.EqualFold(os.Getenv("WEIR_CRASH_REPORTS"), "on"),
 		Report:       func(ctx context.Context, w exitproof.Worker) bool { return p.report(ctx, api.NodeDialer(), w) },
 	})
 	p.warn(err)

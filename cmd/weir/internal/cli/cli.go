@@ -83,7 +83,19 @@ func newParser(x *call, args []string) (*kong.Kong, error) {
 		}),
 		kong.Vars{"dev_port": strconv.Itoa(dev.DefaultPort)},
 		kong.Bind(x),
+		kong.KindMapper(reflect.String, kong.MapperFunc(decodeString)),
 	)
+}
+
+// decodeString accepts any letter case in a value that has fixed choices.
+func decodeString(ctx *kong.DecodeContext, target reflect.Value) error {
+	if err := ctx.Scan.PopValueInto("string", target.Addr().Interface()); err != nil {
+		return err
+	}
+	if lower := strings.ToLower(target.String()); ctx.Value.Enum != "" && ctx.Value.EnumMap()[lower] {
+		target.SetString(lower)
+	}
+	return nil
 }
 
 // otherCommands returns a pattern for the top-level commands other than the one that args selects, if any. Building the whole

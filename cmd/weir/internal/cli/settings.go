@@ -190,7 +190,7 @@ func (s setting) parse() (any, error) {
 	}
 	target := reflect.New(s.flag.Target.Type()).Elem()
 	for _, value := range s.values {
-		if s.flag.Enum != "" && !s.flag.EnumMap()[value] {
+		if s.flag.Enum != "" && !s.flag.EnumMap()[strings.ToLower(value)] {
 			return nil, invalidConfig("%s: %s: %q is not one of %s", s.origin, s.flag.Name, value, strings.Join(s.flag.EnumSlice(), ", "))
 		}
 		if err := s.flag.Parse(kong.ScanAsType(kong.FlagValueToken, value), target); err != nil {

@@ -67,6 +67,15 @@ func TestFlagsOverrideEnvironmentOverridesFile(t *testing.T) {
 	require.NotContains(t, r.stderr, "overrides data", "the values are equal")
 }
 
+func TestFixedChoicesMayHaveAnyLetterCase(t *testing.T) {
+	path := writeConfig(t, serverFile+"log-level: DEBUG\n")
+	r := runConfigured(t, map[string]string{"WEIR_CONFIG": path, "WEIR_PROFILE": "Fast"}, "server --log-format JSON --data /Data")
+	require.Equal(t, ExitOK, r.code, r.stderr)
+	require.Equal(t, "debug", r.server.Log.Level())
+	require.Equal(t, "fast", r.server.Profile)
+	require.Equal(t, "/Data", r.server.DataDir)
+}
+
 func TestAgentFromEnvironmentAlone(t *testing.T) {
 	r := runConfigured(t, map[string]string{
 		"WEIR_NODE": "n1", "WEIR_DATA": "/data", "WEIR_SERVERS": "a:1,b:1", "WEIR_ALLOW_DIR": "/a,b:/c", "WEIR_PRINT_CONFIG": "true",

@@ -108,10 +108,10 @@ class ExitProof:
         self._name = f"{self._scope}.{secrets.token_hex(13)}"
         self._locks: list[_Lock] = []
         self._left = threading.Event()
-        self._crash_reports = os.environ.get("WEIR_CRASH_REPORTS") == "on"
+        self._crash_reports = os.environ.get("WEIR_CRASH_REPORTS", "").lower() == "on"
 
     def join(self) -> None:
-        if self._config.lock_dir == "off":
+        if self._config.lock_dir.lower() == "off":
             return
         # No single directory outlasts every kind of restart.
         defaults = dict.fromkeys(["/dev/shm", os.environ.get("TMPDIR") or "/tmp"])
