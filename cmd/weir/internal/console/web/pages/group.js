@@ -75,7 +75,7 @@ function workers({ name, placement }) {
         { label: "Version", cell: (node) => node.version || "–" },
         { label: "Heartbeat", cell: ({ lease }) => (lease ? `${duration(lease.heardAgeMs)} ago` : "–"), numeric: true },
         { label: "Shards", cell: ({ placements }) => [count(placements), bar(placements / most, "busy")], numeric: true },
-        { label: "Load", cell: (node) => count(loads.get(node.name) ?? 0), numeric: true },
+        { label: "Total load", cell: (node) => count(loads.get(node.name) ?? 0), numeric: true },
       ],
     });
     const rest = joined.length - shown.length;
@@ -125,7 +125,7 @@ function shards(group) {
           order: ({ lagMs }) => Number(lagMs ?? -1),
           cell: ({ lagMs }) => (lagMs ? duration(lagMs) : "–"),
         },
-        { label: "Load", numeric: true, order: ({ load }) => Number(load), cell: ({ load }) => count(load) },
+        { label: "Total load", numeric: true, order: ({ load }) => Number(load), cell: ({ load }) => count(load) },
         { label: "Failures", numeric: true, order: ({ failures }) => failures, cell: ({ failures }) => count(failures) },
         { label: "Token", numeric: true, cell: ({ token }) => nonzero(token) ?? "–" },
       ],

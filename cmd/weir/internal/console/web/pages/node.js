@@ -49,7 +49,7 @@ function shardTable({ dispatchers, nextPageToken }) {
     columns: [
       { label: "Shard", wide: true, cell: (d) => shardLink(d.changefeed, d.table) },
       { label: "Phase", cell: phase },
-      { label: "Load", cell: (d) => count(d.progress?.rows ?? 0), numeric: true },
+      { label: "Total load", cell: (d) => count(d.progress?.rows ?? 0), numeric: true },
       { label: "Token", cell: (d) => d.epoch, numeric: true },
     ],
   });
@@ -98,7 +98,8 @@ export function nodePage({ name = "", page }) {
     title: `${capitalize(noun)} ${name}`,
     body: [
       header,
-      concernsAbout((concern) => concern.node === name),
+      // The concerns of a group name no node, although they are often about one of its workers.
+      concernsAbout((concern) => (node?.group ? concern.group === node.group : false) || concern.node === name),
       columns(
         section("State", loaded(result, state)),
         [
