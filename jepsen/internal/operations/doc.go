@@ -1,5 +1,5 @@
 // Package operations tests operating procedures on real processes: installation, rolling upgrades, membership changes,
-// restores, and the commands of examples/three-machines and docs/operate/cluster.md.
+// restores, hours of ordinary operation, and the commands of examples/three-machines and docs/operate/cluster.md.
 //
 // The tests need root and take minutes, so they belong to the nightly tier (`-tags full,nightly`). Each runs in
 // its own PID, mount and network namespaces. A failed test keeps its logs and data directories and prints their location.

@@ -45,6 +45,8 @@ func run(m *testing.M) (int, error) {
 		return 0, systemctl(os.Args[1:])
 	case os.Args[0] == consumerProgram:
 		return 0, shardworker.Main(os.Args[1])
+	case os.Args[0] == soakWorkerProgram:
+		return 0, soakWorker(os.Args[1], os.Args[2])
 	case os.Getenv(workDirVar) != "":
 		code, done, why := hosts.Isolate()
 		if done {
@@ -68,7 +70,8 @@ func isolated(t *testing.T, test func(*testing.T), env ...string) {
 	}
 	dir, err := os.MkdirTemp("", "weir-operations-") //nolint:usetesting // kept after a failure
 	require.NoError(t, err)
-	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.timeout=12m", "-test.run=^"+strings.ReplaceAll(t.Name(), "/", "$/^")+"$")
+	timeout := "-test.timeout=" + (12*time.Minute + soakTime(t)).String()
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.v", timeout, "-test.run=^"+strings.ReplaceAll(t.Name(), "/", "$/^")+"$")
 	cmd.Env = append(append(os.Environ(), env...), binaryVar+"="+process.Weir(t), workDirVar+"="+dir)
 	output := filepath.Join(dir, "test.out")
 	child, err := process.StartLogged(cmd, output)
