@@ -223,6 +223,18 @@ func TestAMySQLSessionKeepsTheFenceToItself(t *testing.T) {
 	})
 }
 
+// With autocommit still off, the application's next write would never commit.
+func TestAMySQLSessionWhoseSettingsCannotBeRestoredIsClosed(t *testing.T) {
+	each(t, wrappedMySQL[1:], func(t *testing.T, r *rig) {
+		owned, _ := r.own("w", 1)
+		db := r.pool(1)
+		require.NoError(t, r.once(db, owned[0], statements("SET @weir_timeout = 'no number'")))
+		_, err := db.Exec("INSERT INTO writes VALUES (1)")
+		require.NoError(t, err)
+		require.Equal(t, 1, r.writes())
+	})
+}
+
 func TestAWrappedConnectionSeesADeadlockAmongTheRows(t *testing.T) {
 	each(t, wrappedMySQL, func(t *testing.T, r *rig) {
 		r.createAccounts()

@@ -69,7 +69,8 @@ func startSoak(t *testing.T) *soak {
 	s.feed = pg.newPair("feed", "orders")
 	s.feed.exec("CREATE TABLE log (day int, id int, PRIMARY KEY (day, id)) PARTITION BY LIST (day)",
 		"CREATE TABLE log_0 PARTITION OF log FOR VALUES IN (0)")
-	s.weir("changefeed", "create", "feed", "--source", pg.uri("feed"), "--sink", pg.uri("feed_copy"), "--table=orders", "--table=log", "--timeout=1m")
+	s.weir("source", "install", pg.uri("feed"))
+	s.weir("changefeed", "create", "feed", "--source", pg.uri("feed"), "--sink", pg.uri("feed_copy"), "--table=orders", "--table=log*", "--timeout=1m")
 	s.app = pg.create("app")
 	s.exec("CREATE TABLE events (id bigserial PRIMARY KEY, language text, bucket int, handled int DEFAULT 0)")
 	s.fleet = startFleet(s.testCluster, pg.uri("app"))
