@@ -1,4 +1,4 @@
-"""The Python counterpart of soakWorker. Usage: soakworker.py NAME PORT, where only an anchor has a port other than 0."""
+"""The Python counterpart of soakWorker. Usage: soakworker.py NAME PORT. Only an anchor has a port other than 0."""
 
 import contextlib
 import gc
@@ -8,19 +8,21 @@ import sys
 import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
+from typing import Any
 
 import psycopg
 
 import weir
 import weir.sql
 
-BATCH = "SELECT bucket, id FROM events WHERE language = 'python' AND bucket %% %s = %s AND id > %s ORDER BY id LIMIT 100"
+BATCH = """SELECT bucket, id FROM events WHERE language = 'python' AND bucket %% %s = %s AND id > %s
+ORDER BY id LIMIT 100"""
 name, port = sys.argv[1], int(sys.argv[2])
 db = weir.sql.Database(lambda: psycopg.connect(os.environ["DATABASE_URL"]), max_connections=3)
 
 
-def consume(shard):
-    def batch(tx, cursor):
+def consume(shard: weir.Shard) -> None:
+    def batch(tx: Any, cursor: weir.sql.Cursor) -> None:
         tx.execute(BATCH, (shard.keys.count, shard.keys.number, cursor.after[1]))
         for bucket, event in tx.fetchall():
             if cursor.take(bucket, (0, event)):
@@ -29,17 +31,17 @@ def consume(shard):
     db.consume(shard, "soak", batch, interval=2)
 
 
-def idle(shard):
+def idle(shard: weir.Shard) -> None:
     db.consume(shard, "soak", lambda tx, cursor: None, interval=5)
 
 
-def config(group, **settings):
+def config(group: str, **settings: Any) -> weir.Config:
     files = ("tls/ca.crt", f"tls/{group}.worker.crt", f"tls/{group}.worker.key")
     return weir.Config(group=group, name=name, tls=files, **settings)
 
 
 class Measures(BaseHTTPRequestHandler):
-    def do_GET(self):
+    def do_GET(self) -> None:
         gc.collect()
         pages = int(Path("/proc/self/statm").read_text().split()[1])
         self.send_response(200)
@@ -50,7 +52,7 @@ class Measures(BaseHTTPRequestHandler):
             f"python_threads {len(os.listdir('/proc/self/task'))}\n".encode()
         )
 
-    def log_message(self, *_):
+    def log_message(self, *_: Any) -> None:
         pass
 
 
