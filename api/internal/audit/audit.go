@@ -108,9 +108,9 @@ func New(logger, changes hclog.Logger) *Log {
 func (l *Log) Write(r *Record, now time.Time) {
 	switch {
 	case r.isChange():
-		l.changes.Info("call", r.fields(complete)...)
+		l.changes.Info("call", r.fields(complete())...)
 	case l.logger.IsInfo() && l.admit(r, now):
-		l.logger.Info("call", r.fields(brief)...)
+		l.logger.Info("call", r.fields(brief())...)
 	}
 }
 
@@ -128,7 +128,7 @@ func (r *Record) fields(size limits) []any {
 	fields = appendSet(fields, "index", r.Index)
 	fields = appendSet(fields, "replayed", r.Replayed)
 	fields = appendSet(fields, "rejected_items", r.RejectedItems)
-	return appendSet(fields, "detail", redact.Truncated(r.Error, brief.value))
+	return appendSet(fields, "detail", redact.Truncated(r.Error, brief().value))
 }
 
 func appendSet[T comparable](fields []any, key string, value T) []any {

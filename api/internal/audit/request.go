@@ -15,11 +15,12 @@ import (
 // limits bound the description of a request, and the work for it: its bytes, those of one value, and the items of a list.
 type limits struct{ request, value, items int }
 
-var (
-	brief = limits{request: 1024, value: 256, items: 8}
-	// complete relies on the limits of the request itself. The filter for secrets reads no longer value.
-	complete = limits{request: math.MaxInt, value: redact.MaxLine, items: math.MaxInt}
-)
+func brief() limits { return limits{request: 1024, value: 256, items: 8} }
+
+// complete relies on the limits of the request itself. The filter for secrets reads no longer value.
+func complete() limits {
+	return limits{request: math.MaxInt, value: redact.MaxLine, items: math.MaxInt}
+}
 
 // describe returns the fields of a request as PATH=VALUE. Each value is filtered by itself, so a secret hides no other field.
 func describe(request proto.Message, size limits) string {

@@ -45,19 +45,20 @@ func newSoakMeter(c *testCluster, databases map[string]*sql.DB) *soakMeter {
 	certificate, err := tls.LoadX509KeyPair(files.Cert, files.Key)
 	require.NoError(c.t, err)
 	// The test's network has no other hosts, so it need not check their names.
-	transport := &http.Transport{TLSClientConfig: &tls.Config{Certificates: []tls.Certificate{certificate}, InsecureSkipVerify: true}} //nolint:gosec // see above
+	transport := &http.Transport{TLSClientConfig: &tls.Config{Certificates: []tls.Certificate{certificate}, InsecureSkipVerify: true}}
 	return &soakMeter{t: c.t, client: &http.Client{Transport: transport, Timeout: 30 * time.Second}, databases: databases, samples: map[measure][]sample{}}
 }
 
 func (m *soakMeter) get(url string) string {
 	response, err := m.client.Get(url)
-	if !assert.NoError(m.t, err) {
+	if err != nil { // this is not the test's goroutine, which alone may stop the test
+		m.t.Error(err)
 		return ""
 	}
 	defer func() { _ = response.Body.Close() }()
 	body, err := io.ReadAll(response.Body)
-	assert.NoError(m.t, err)
 	assert.Equal(m.t, http.StatusOK, response.StatusCode, url)
+	assert.NoError(m.t, err)
 	return string(body)
 }
 

@@ -7,6 +7,7 @@ import (
 	"context"
 	"crypto/rand"
 	"database/sql"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -159,11 +160,10 @@ func repeat(ctx context.Context, every time.Duration, f func()) {
 
 // produce is the only writer of events, so they commit in the order of their ids.
 func (s *soak) produce() {
-	_, err := s.app.Exec(`INSERT INTO events (language, bucket)
+	_, eventErr := s.app.Exec(`INSERT INTO events (language, bucket)
 		SELECT CASE WHEN n <= 6 THEN 'go' ELSE 'python' END, floor(random() * 256) FROM generate_series(1, 8) n`)
-	assert.NoError(s.t, err)
-	_, err = s.feed.source.Exec("UPDATE orders SET version = version + 1 WHERE id = (SELECT 1 + floor(random() * 100))")
-	assert.NoError(s.t, err)
+	_, orderErr := s.feed.source.Exec("UPDATE orders SET version = version + 1 WHERE id = (SELECT 1 + floor(random() * 100))")
+	assert.NoError(s.t, errors.Join(eventErr, orderErr))
 }
 
 // watchConcerns returns a function that fails the test once for each kind of concern that requires action.
@@ -174,7 +174,9 @@ func (s *soak) watchConcerns() func() {
 		ctx, cancel := context.WithTimeout(s.t.Context(), 10*time.Second)
 		defer cancel()
 		list, err := s.api.Concerns(ctx, &weirv1.ListConcernsRequest{})
-		assert.NoError(s.t, err)
+		if err != nil {
+			s.t.Errorf("after %v, the concerns cannot be read: %v", time.Since(s.began).Round(time.Second), err)
+		}
 		samples++
 		for _, c := range list.GetConcerns() {
 			kind := c.GetReason() + " " + c.GetSeverity().String()
