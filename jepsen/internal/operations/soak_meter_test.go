@@ -57,8 +57,7 @@ func (m *soakMeter) get(url string) string {
 	}
 	defer func() { _ = response.Body.Close() }()
 	body, err := io.ReadAll(response.Body)
-	assert.Equal(m.t, http.StatusOK, response.StatusCode, url)
-	assert.NoError(m.t, err)
+	assert.True(m.t, err == nil && response.StatusCode == http.StatusOK, "%s: %s, %v", url, response.Status, err)
 	return string(body)
 }
 
