@@ -154,7 +154,7 @@ fuzz: ## fuzz every fuzz target for FUZZTIME=30s (ONLY=DIRECTORY:TARGET)
 bench.speed = cd bench && go run ./speed -weir ../bin/weir -etcd "$$(go tool -n server)" -docs ../docs/internals
 bench.rows = cd bench && go run ./rows -weir ../bin/weir -docs ../docs/internals
 bench.availability = cd bench && go run ./availability -weir ../bin/weir
-bench.apply = cd bench && go run ./apply
+bench.apply = go test ./fsm -run '^$$' -bench '^Benchmark(Move|View)$$'
 bench.console = $(NODE_MODULES) && cd bench && go test -tags full,nightly ./speed -run '^$$' -bench '^BenchmarkConsole$$' -benchtime 1x
 bench.hot-path = go test -tags full ./shards/internal/hotpath -run '^$$' -bench . -benchtime 1x -timeout 30m
 bench.triggers = go test -tags full ./dispatcher/source/postgres -run '^$$' -bench '^BenchmarkEventTriggers$$' -benchtime 1x -timeout 20m

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"reflect"
 	"runtime"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -45,13 +46,58 @@ func bigState(b testing.TB, n int) (*State, *uint64) {
 	return s, index
 }
 
-// Catches early what bench/apply would catch late: dispatchers are allocated sixteen at a time, so a few more bytes can
-// reach the next size class.
+// Dispatchers are allocated sixteen at a time, so a few more bytes can reach the next size class.
 func TestADispatcherStaysSmall(t *testing.T) {
 	require.LessOrEqual(t, int(reflect.TypeFor[Dispatcher]().Size()), 136)
 }
 
-// BenchmarkMove applies the three commands of a whole move of a random dispatcher.
+// mover returns a function that applies the three commands of a whole move of a random dispatcher. It reuses those commands, so that only
+// Apply allocates.
+func mover(t testing.TB, s *State, index *uint64, dispatchers int) func() {
+	var nodes []NodeName
+	for n := range s.Nodes() {
+		nodes = append(nodes, n.Name)
+	}
+	rng, proposals := rand.New(rand.NewPCG(1, 2)), []Proposal{{Term: 1}}
+	apply := func(c Command) {
+		*index++
+		proposals[0].Command = c
+		if v := s.Apply(Entry{Index: *index, Term: 1, Proposals: proposals})[0]; !v.OK() {
+			t.Fatal(v.Sentence())
+		}
+	}
+	move, report := &AdmitOperator{Op: OpMove, FromAny: true}, &ReportPlacements{Reports: make([]PlacementReport, 1)}
+	ownerReports := func(what PlacementReport) {
+		row, _ := s.Dispatcher(move.Dispatcher)
+		owner, _ := s.NodeOf(row.Incarnation)
+		what.Dispatcher, what.Epoch = row.ID, row.Epoch
+		report.Node, report.Incarnation, report.Reports[0] = owner.Name, owner.Incarnation, what
+		apply(report)
+	}
+	begin := func(id DispatcherID) {
+		move.Dispatcher = id
+		row, _ := s.Dispatcher(move.Dispatcher)
+		owner, _ := s.NodeOf(row.Incarnation)
+		move.To = nodes[(slices.Index(nodes, owner.Name)+1)%len(nodes)]
+		apply(move)
+	}
+	begin(1) // this move never ends, so that the indexes of operators are not emptied and built again each time
+	return func() {
+		begin(DispatcherID(rng.IntN(dispatchers-1) + 2))
+		ownerReports(PlacementReport{What: ReportStopped})
+		ownerReports(PlacementReport{What: ReportRunning})
+	}
+}
+
+func TestACommandAllocatesAtMostTwiceWhateverTheSizeOfTheState(t *testing.T) {
+	const commandsPerMove = 3
+	for _, dispatchers := range []int{1_000, 20_000} {
+		s, index := bigState(t, dispatchers)
+		require.LessOrEqual(t, testing.AllocsPerRun(2_000, mover(t, s, index, dispatchers))/commandsPerMove, 2.0, "%d dispatchers", dispatchers)
+	}
+}
+
+// BenchmarkMove measures a whole move.
 func BenchmarkMove(b *testing.B) {
 	for _, n := range []int{1_000, 100_000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
@@ -61,38 +107,12 @@ func BenchmarkMove(b *testing.B) {
 			s, index := bigState(b, n)
 			runtime.GC()
 			runtime.ReadMemStats(&after)
-			b.ReportMetric(float64(after.HeapAlloc-before.HeapAlloc)/float64(n), "heapB/dispatcher")
-			rng := rand.New(rand.NewPCG(1, 2))
+			move := mover(b, s, index, n)
 			b.ReportAllocs()
-			b.ResetTimer()
 			for b.Loop() {
-				id := DispatcherID(rng.IntN(n) + 1)
-				row, _ := s.Dispatcher(id)
-				from, _ := s.NodeOf(row.Incarnation)
-				to := NodeName(fmt.Sprintf("n%03d", rng.IntN(100)))
-				if to == from.Name {
-					continue
-				}
-				*index++
-				e := Entry{
-					Index: *index, Term: 1, Proposals: []Proposal{{Term: 1, Command: &AdmitOperator{Op: OpMove, Dispatcher: id, FromAny: true, To: to}}},
-				}
-				if v := s.Apply(e)[0]; !v.OK() {
-					b.Fatal(v.Sentence())
-				}
-				e.Proposals[0].Command = &ReportPlacements{
-					Node: from.Name, Incarnation: from.Incarnation,
-					Reports: []PlacementReport{{PlacementPosition: PlacementPosition{Dispatcher: id, Epoch: row.Epoch}, What: ReportStopped}},
-				}
-				s.Apply(e)
-				row, _ = s.Dispatcher(id)
-				dest, _ := s.NodeOf(row.Incarnation)
-				e.Proposals[0].Command = &ReportPlacements{
-					Node: dest.Name, Incarnation: dest.Incarnation,
-					Reports: []PlacementReport{{PlacementPosition: PlacementPosition{Dispatcher: id, Epoch: row.Epoch}, What: ReportRunning}},
-				}
-				s.Apply(e)
+				move()
 			}
+			b.ReportMetric(float64(after.HeapAlloc-before.HeapAlloc)/float64(n), "heapB/dispatcher")
 		})
 	}
 }

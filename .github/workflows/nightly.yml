@@ -24,7 +24,7 @@ jobs:
       # These are the programs that only the nightly steps need. `make nightly` names any that is missing.
       - if: ${{ !cancelled() }}
         run: |
-          apt-get install -y -qq --no-install-recommends chromium libnss3-tools valgrind debootstrap systemd-container
+          apt-get install -y -qq --no-install-recommends chromium libnss3-tools debootstrap systemd-container
           micromamba create -y -q -p /opt/compose -c conda-forge docker-compose
           echo /opt/compose/bin >>"$GITHUB_PATH"
       # The step kubernetes needs cgroup v1, which hosted runners lack.
