@@ -148,7 +148,7 @@ func TestEveryTestIsInItsTier(t *testing.T) {
 		switch {
 		case err != nil:
 			return err
-		case entry.IsDir() && slices.Contains([]string{".git", "tmp", "store", "node_modules", "testdata", "bench", "upstream"}, entry.Name()):
+		case entry.IsDir() && slices.Contains([]string{".git", "tmp", "store", "node_modules", "testdata", "bench"}, entry.Name()):
 			return fs.SkipDir
 		case !strings.HasSuffix(name, "_test.go"):
 			return nil

@@ -19,8 +19,7 @@ import (
 	"github.com/weir-project/weir/shards/service"
 )
 
-// The service of the worlds keeps a counter for each key, in memory and in a fenced store. It uses only the API of release 0.4.0, so
-// that .ci/old-services can run it on that release.
+// The service of the worlds keeps a counter for each key, in memory and in a fenced store.
 
 const (
 	ownerHeader  = "Owner"

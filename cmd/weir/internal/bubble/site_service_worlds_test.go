@@ -63,7 +63,7 @@ func runServices(t *testing.T, first uint64, runs int) {
 	}
 }
 
-// These worlds pass with the current code. .ci/old-services checks that they find the bugs of release 0.4.0.
+// Each of these worlds made a service of release 0.4.0 fail its callers.
 func TestServiceWorlds(t *testing.T) {
 	streams := func(kind streamKind) traffic { return traffic{streams: []streamKind{kind, kind}} }
 	for _, world := range []struct {
