@@ -238,6 +238,7 @@ linters:
             - sync/atomic$
             - time$
             - github.com/weir-project/weir/fence$
+            - github.com/weir-project/weir/fence/clock$
             - github.com/weir-project/weir/fence/sqltoken/
         core-knows-nothing-above: # includes the tests of the pure packages
           list-mode: lax

@@ -16,6 +16,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/weir-project/weir/fence/clock"
 )
 
 // fullDuration is the length of the rows for which the targets are stated.
@@ -127,9 +129,4 @@ func (b *bench) measure(ctx context.Context, chosen []int) ([]result, error) {
 }
 
 // sleep waits unless the benchmark is interrupted.
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-}
+func sleep(ctx context.Context, d time.Duration) { _ = clock.Sleep(ctx, clock.SystemTimers{}, d) }

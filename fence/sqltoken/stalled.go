@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"sync/atomic"
 	"time"
+
+	"github.com/weir-project/weir/fence/clock"
 )
 
 // blocking holds a database's SQL for finding and terminating blocking sessions.
@@ -76,21 +78,13 @@ func (g *Guard) lockRows(ctx context.Context, s store, session int64, rows []row
 // no termination has followed. An attempt that finds no holder proves nothing, because the claim may just have timed out.
 func (g *Guard) preempt(ctx context.Context, b *blocking, claim func() blockedClaim) (refused error) {
 	// One stalled node may hold many of the rows, so waits after the first are shorter.
-	for delay := g.cfg.Lease / 4; sleep(ctx, delay); delay = g.cfg.Lease / 16 {
+	for delay := g.cfg.Lease / 4; clock.Sleep(ctx, clock.SystemTimers{}, delay) == nil; delay = g.cfg.Lease / 16 {
 		terminated, err := g.terminateHolders(ctx, b, claim())
 		if terminated || (err != nil && ctx.Err() == nil) {
 			refused = err
 		}
 	}
 	return refused
-}
-
-// sleep waits for d, and returns false if the context has ended.
-func sleep(ctx context.Context, d time.Duration) bool {
-	timer, cancel := context.WithTimeout(ctx, d)
-	defer cancel()
-	<-timer.Done()
-	return ctx.Err() == nil
 }
 
 func (g *Guard) terminateHolders(ctx context.Context, b *blocking, claim blockedClaim) (terminated bool, err error) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/jepsen/history"
 )
@@ -50,7 +51,7 @@ func (c *Caller) retryBatch(ctx context.Context, r Request, ops []*history.Opera
 			}
 		}
 		at = c.next(at, hint)
-		if whole.Outcome == history.Rejected || !sleep(ctx, pause) {
+		if whole.Outcome == history.Rejected || !sleep.For(ctx, pause) {
 			if ambiguous {
 				whole.Outcome = history.Unknown
 			}

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/jepsen/history"
 )
@@ -68,7 +69,7 @@ func (c *Caller) retry(ctx context.Context, op *history.Operation) history.Respo
 			return a
 		}
 		at = c.next(at, hint)
-		if !sleep(ctx, pause) {
+		if !sleep.For(ctx, pause) {
 			if ambiguous {
 				a.Outcome = history.Unknown
 			}
@@ -201,20 +202,9 @@ func (c *Caller) Clock(ctx context.Context) (uint64, error) {
 		if err == nil {
 			c.Links.observeLogTime(resp.GetHeader().GetLogTimeMs())
 		}
-		if !sleep(ctx, 20*time.Millisecond) {
+		if !sleep.For(ctx, 20*time.Millisecond) {
 			return 0, fmt.Errorf("learn the log time: %w", context.Cause(ctx))
 		}
 	}
 	return c.Links.LogTime(), nil
-}
-
-func sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-timer.C:
-		return true
-	}
 }

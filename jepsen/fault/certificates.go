@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"time"
 
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/internal/pki"
 )
@@ -111,11 +112,11 @@ func rotateCA(ctx context.Context, env *Environment, _ []*cluster.Process, _ *ra
 	if err := errors.Join(c.Trust(old, c.CA), outdated.Trust(c.CA), old.Issue(ctx, outdated, "operator", "outdated", 0)); err != nil {
 		return err
 	}
-	sleep(ctx, reloadTime)
+	sleep.For(ctx, reloadTime)
 	if err := c.IssueAll(ctx); err != nil {
 		return err
 	}
-	sleep(ctx, reloadTime)
+	sleep.For(ctx, reloadTime)
 	if err := c.Trust(c.CA); err != nil {
 		return err
 	}
@@ -150,13 +151,13 @@ func expire(ctx context.Context, env *Environment, targets []*cluster.Process, _
 	if err := env.Cluster.Issue(ctx, p, validity); err != nil {
 		return err
 	}
-	sleep(ctx, validity)
+	sleep.For(ctx, validity)
 	err = eventually(ctx, p.Name+" to drop out with an expired certificate", func(ctx context.Context) error {
 		// TLS verifies certificates only during a handshake, so the existing connections have to be closed.
 		if _, err := env.sever(ctx, p.Name); err != nil {
 			return err
 		}
-		sleep(ctx, env.Lease*3/2)
+		sleep.For(ctx, env.Lease*3/2)
 		return env.checkDroppedOut(ctx, p)
 	})
 	if err := errors.Join(err, output.await(ctx, expiredLine), env.renew(ctx, p)); err != nil || p.Role == cluster.AgentRole {

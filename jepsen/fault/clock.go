@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/clock"
 	"github.com/weir-project/weir/jepsen/cluster"
 )
@@ -80,7 +81,7 @@ func strobe(_ context.Context, _ *Environment, targets []*cluster.Process, r *ra
 	}
 	return during(fmt.Sprintf("the wall clock offset of %s toggles every %v", p.Name, every), func(ctx context.Context) error {
 		for on := false; ctx.Err() == nil; on = !on {
-			sleep(ctx, every)
+			sleep.For(ctx, every)
 			offset := time.Duration(0)
 			if on {
 				offset = by

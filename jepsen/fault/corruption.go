@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/cluster"
 )
 
@@ -77,7 +78,7 @@ func (env *Environment) serveDamaged(ctx context.Context, p *cluster.Process) er
 		return err
 	}
 	if p.Running() {
-		sleep(ctx, env.Lease)
+		sleep.For(ctx, env.Lease)
 	}
 	halt(p)
 	return checkDamagedExit(p)

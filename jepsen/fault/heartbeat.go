@@ -8,6 +8,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/history"
 )
@@ -28,7 +29,7 @@ func (env *Environment) lastHeartbeat(agent *cluster.Process) (time.Time, bool) 
 // time of that heartbeat. By then it has been acknowledged and the next has not been sent, so a partition that begins now fixes
 // when the lease expires. It returns false if there are no regular heartbeats.
 func (env *Environment) afterHeartbeat(ctx context.Context, agent *cluster.Process) (at time.Time, ok bool) {
-	for timeout := time.Now().Add(env.Lease); ctx.Err() == nil && time.Now().Before(timeout); sleep(ctx, time.Millisecond) {
+	for timeout := time.Now().Add(env.Lease); ctx.Err() == nil && time.Now().Before(timeout); sleep.For(ctx, time.Millisecond) {
 		lastHeartbeat, known := env.lastHeartbeat(agent)
 		if since := time.Since(lastHeartbeat); known && since > env.Heartbeat*7/10 && since < env.Heartbeat*9/10 {
 			return lastHeartbeat, true

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/hosts"
 	"github.com/weir-project/weir/jepsen/link"
@@ -136,11 +137,11 @@ func delayedHeartbeats() *Kind {
 			free := env.Net.Apply(hosts.Rule{From: []string{target}, To: env.servers(), Hold: true})
 			until := lastHeartbeat.Add(env.Lease + millis(r, env.Lease/25, env.Lease/7))
 			in := during(target+" has its heartbeats delayed until it expires", func(ctx context.Context) error {
-				sleep(ctx, time.Until(until)-env.Lease/10)
+				sleep.For(ctx, time.Until(until)-env.Lease/10)
 				slow := env.Net.Apply(hosts.Rule{From: env.servers(), To: env.servers(), Delay: env.Lease / 30})
-				sleep(ctx, time.Until(until))
+				sleep.For(ctx, time.Until(until))
 				free()
-				sleep(ctx, env.Lease/5)
+				sleep.For(ctx, env.Lease/5)
 				slow()
 				return nil
 			}, func(context.Context) error {

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"strings"
 
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/jepsen/cluster"
 )
@@ -70,7 +71,7 @@ func grow(ctx context.Context, env *Environment, targets []*cluster.Process, _ *
 	if err := env.transfer(ctx, targets[0]); err != nil {
 		return err
 	}
-	sleep(ctx, env.Lease)
+	sleep.For(ctx, env.Lease)
 	return inTurn(targets, func(p *cluster.Process) error { return env.retire(ctx, p) })
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/history"
 	"github.com/weir-project/weir/jepsen/hosts"
@@ -115,17 +116,17 @@ func pauseAtExpiry(ctx context.Context, env *Environment, targets []*cluster.Pro
 	w := &recordedPause{process: p}
 	in := during(detail, func(ctx context.Context) error {
 		if before {
-			sleep(ctx, time.Until(end)-time.Duration(20+r.IntN(100))*time.Millisecond)
+			sleep.For(ctx, time.Until(end)-time.Duration(20+r.IntN(100))*time.Millisecond)
 			spin(ctx, time.Until(end)/2, func() bool { return env.inSinkCall(p) })
 			err := w.stop()
-			sleep(ctx, time.Until(end))
+			sleep.For(ctx, time.Until(end))
 			return errors.Join(err, w.resume())
 		}
-		sleep(ctx, time.Until(end))
+		sleep.For(ctx, time.Until(end))
 		return w.stop()
 	}, func(ctx context.Context) error {
 		err := w.resume()
-		sleep(ctx, time.Duration(r.Int64N(int64(env.Lease/4)))) // let it run while still partitioned
+		sleep.For(ctx, time.Duration(r.Int64N(int64(env.Lease/4)))) // let it run while still partitioned
 		heal()
 		return err
 	})

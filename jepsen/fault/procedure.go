@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/jepsen/cluster"
 )
@@ -37,7 +38,7 @@ func procedure(k *Kind, run steps) *Kind {
 func eventually(ctx context.Context, what string, try func(context.Context) error) error {
 	// A restored server may wait a minute for a new generation number.
 	const timeout = recoveryTimeout + 30*time.Second
-	for end := time.Now().Add(timeout); ; sleep(ctx, 100*time.Millisecond) {
+	for end := time.Now().Add(timeout); ; sleep.For(ctx, 100*time.Millisecond) {
 		err := try(ctx)
 		if err == nil || errors.Is(err, ErrViolation) {
 			return err

@@ -8,6 +8,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/cluster"
 )
 
@@ -116,7 +117,7 @@ func storm(_ context.Context, _ *Environment, targets []*cluster.Process, r *ran
 			if err := start(targets)(ctx); err != nil {
 				return err
 			}
-			sleep(ctx, between(r, 50*time.Millisecond, 500*time.Millisecond))
+			sleep.For(ctx, between(r, 50*time.Millisecond, 500*time.Millisecond))
 		}
 		return nil
 	}, start(targets)), each(targets, func(*cluster.Process) error { return nil })

@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"time"
+
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
 // Goal is a minimum number of faults of one kind that hit work in flight.
@@ -58,7 +60,7 @@ func (s *Scheduler) Fill(ctx context.Context, q *Quota) ([]Record, bool) {
 			}
 			continue
 		}
-		sleep(ctx, time.Millisecond+between(r, q.PauseMin, q.PauseMax))
+		sleep.For(ctx, time.Millisecond+between(r, q.PauseMin, q.PauseMax))
 		g := goals[r.IntN(len(goals))]
 		f := s.chooseTargets(ctx, g.Kind, r)
 		if f == nil || !s.ready(ctx, q, f.record.Targets[0], unready) {

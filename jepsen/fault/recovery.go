@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"time"
 
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/history"
 )
@@ -94,7 +95,7 @@ func restoreBackup(ctx context.Context, env *Environment, targets []*cluster.Pro
 	if err != nil {
 		return err
 	}
-	sleep(ctx, between(r, time.Second, 3*time.Second))
+	sleep.For(ctx, between(r, time.Second, 3*time.Second))
 	halt(targets...)
 	first := targets[r.IntN(len(targets))]
 	if err := env.restore(ctx, first, state.Index, backupFile); err != nil {
@@ -113,7 +114,7 @@ func loseQuorum(ctx context.Context, env *Environment, targets []*cluster.Proces
 	}
 	before, _ := env.Admin.ServerStatus(ctx, env.Cluster.Address(survivor)) // without a response the bound is 0
 	halt(lost...)
-	sleep(ctx, between(r, 0, env.Lease))
+	sleep.For(ctx, between(r, 0, env.Lease))
 	halt(survivor)
 	// Later disk faults need the restored state on the survivor's own disk, so the old directory is copied out of the way.
 	if err := errors.Join(os.RemoveAll(saved), os.CopyFS(saved, os.DirFS(env.Cluster.DataDir(survivor.Name)))); err != nil {
@@ -142,7 +143,7 @@ func (env *Environment) restore(ctx context.Context, p *cluster.Process, minInde
 		return fmt.Errorf("%w: the restored state ends at entry %d, but its source had entry %d", ErrViolation, state.Index, minIndex)
 	}
 	// The checkers tell generations apart by time, so responses of the old servers must have arrived or timed out.
-	sleep(ctx, env.Lease)
+	sleep.For(ctx, env.Lease)
 	env.Restored(history.Restore{At: history.Now(), Index: state.Index})
 	c.PrepareAlone(p)
 	if err := resume(ctx, p); err != nil {

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/cluster"
 )
 
@@ -96,7 +97,7 @@ func (env *Environment) compactWithout(ctx context.Context, down *cluster.Proces
 		return err
 	}
 	others := slices.DeleteFunc(slices.Clone(env.Cluster.Servers), func(p *cluster.Process) bool { return p == down })
-	for ; len(others) > 0; sleep(ctx, time.Millisecond) {
+	for ; len(others) > 0; sleep.For(ctx, time.Millisecond) {
 		if ctx.Err() != nil {
 			return fmt.Errorf("%s did not compact its log past entry %d within %v", others[0].Name, committed+margin, recoveryTimeout)
 		}
@@ -129,7 +130,7 @@ func awaitInstalled(ctx context.Context, output *logTail) error {
 		if lines, err := output.next(); err != nil || installedLine.Match(lines) {
 			return err
 		}
-		sleep(ctx, 20*time.Millisecond)
+		sleep.For(ctx, 20*time.Millisecond)
 	}
 	return errors.New("the server did not install a snapshot")
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
 // For overlapWindow after the start of a procedure, other faults are injected without waiting, so that they overlap it. After
@@ -84,7 +86,7 @@ func (s *Scheduler) fraction(has func(*Record) bool) float64 {
 // dispatcher for 37 s anyway.
 func (s *Scheduler) Extend(ctx context.Context) {
 	const afterRestore = 20 * time.Second
-	for end := time.Now(); ctx.Err() == nil && !s.failed(); sleep(ctx, 50*time.Millisecond) {
+	for end := time.Now(); ctx.Err() == nil && !s.failed(); sleep.For(ctx, 50*time.Millisecond) {
 		if f := s.runningProcedure(); f != nil && f.kind.Needs&Rewinds != 0 {
 			end = time.Now().Add(afterRestore)
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/jepsen/cluster"
@@ -43,7 +44,7 @@ func CatchUp(ctx context.Context, admin *client.Client, c *cluster.Cluster, serv
 	defer cancel()
 	earlier := len(server.Incarnations()) - 1
 	committed, err := commitIndex(ctx, admin)
-	for ; ; sleep(ctx, 20*time.Millisecond) {
+	for ; ; sleep.For(ctx, 20*time.Millisecond) {
 		for _, incarnation := range server.Incarnations()[earlier:] {
 			if incarnation.Gone != 0 && incarnation.Signalled == 0 && !cluster.FailStop(incarnation.Status) {
 				return fmt.Errorf("%w: %s ended with %s; see %s", ErrRestartFailed, server.Name, incarnation.Status, server.LogFile)
@@ -64,7 +65,7 @@ func CatchUp(ctx context.Context, admin *client.Client, c *cluster.Cluster, serv
 
 // commitIndex returns the index of a linearizable read. It retries until the context ends.
 func commitIndex(ctx context.Context, admin *client.Client) (uint64, error) {
-	for ; ; sleep(ctx, 20*time.Millisecond) {
+	for ; ; sleep.For(ctx, 20*time.Millisecond) {
 		status, err := withTimeout(ctx, func(ctx context.Context) (*weirv1.GetStatusResponse, error) { return admin.Status(ctx, false, nil) })
 		if err == nil || ctx.Err() != nil {
 			return status.GetHeader().GetIndex(), err

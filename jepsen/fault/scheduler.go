@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/history"
 )
@@ -84,7 +85,7 @@ func (s *Scheduler) Run(ctx context.Context) ([]Record, error) {
 		for started := time.Now(); ctx.Err() == nil && !s.failed(); {
 			next, ok := s.adjust(sched.next(), time.Since(started))
 			if !ok {
-				sleep(ctx, 10*time.Millisecond)
+				sleep.For(ctx, 10*time.Millisecond)
 				continue
 			}
 			trigger, r := s.await(ctx, next), rand.New(rand.NewPCG(s.Seed, next.seed))
@@ -138,7 +139,7 @@ func (s *Scheduler) await(ctx context.Context, next plannedFault) (trigger strin
 	if next.kind.Procedure && next.kind.Takes == Majority {
 		s.healing.Wait() // includes faults that began only in part: a restore must not bring back a drain that is being cleared
 	}
-	sleep(ctx, next.pause)
+	sleep.For(ctx, next.pause)
 	if next.trigger == "" {
 		return ""
 	}
@@ -206,7 +207,7 @@ func (s *Scheduler) launch(ctx context.Context, f *activeFault, lasts time.Durat
 				f.record.Unreal = err.Error()
 			}
 		}
-		sleep(ctx, time.Until(ends))
+		sleep.For(ctx, time.Until(ends))
 		s.heal(context.WithoutCancel(ctx), f)
 	})
 }
@@ -328,13 +329,4 @@ func (s *Scheduler) keepsQuorum(k *Kind, targets []*cluster.Process) bool {
 	}
 	lose(k, targets)
 	return len(lost) <= (len(s.Scene.Cluster.Servers)-1)/2
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-	case <-timer.C:
-	}
 }

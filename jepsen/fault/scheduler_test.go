@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	_ "github.com/weir-project/weir/internal/oneprocessor"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/history"
 )
@@ -40,7 +41,7 @@ func offlineScheduler(t *testing.T, seed uint64, kinds ...*Kind) *Scheduler {
 		LogFile: filepath.Join(t.TempDir(), "faults"),
 		Events: map[string]func(context.Context) bool{
 			"new term": func(ctx context.Context) bool {
-				sleep(ctx, time.Second)
+				sleep.For(ctx, time.Second)
 				return ctx.Err() == nil
 			},
 		},

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/link"
 )
@@ -64,7 +65,7 @@ func (s *Sink) withoutSessions(ctx context.Context, statements ...string) error 
 		return err
 	}
 	// A session that was already starting can appear after the first attempt.
-	for sessions := 1; sessions > 0; sleep(ctx, 20*time.Millisecond) {
+	for sessions := 1; sessions > 0; sleep.For(ctx, 20*time.Millisecond) {
 		const terminate = "SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity WHERE datname = $1"
 		if err := s.Admin.QueryRowContext(ctx, terminate, s.Name).Scan(&sessions); err != nil {
 			return fmt.Errorf("terminate the sink's sessions: %w", err)

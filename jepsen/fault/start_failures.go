@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/hosts"
 )
@@ -33,9 +34,9 @@ func delayedStartFailures() *Kind {
 			return during(files.Detail, func(ctx context.Context) error {
 				for ctx.Err() == nil {
 					free := env.Net.Apply(late)
-					sleep(ctx, between(r, env.Lease*6/10, env.Lease*3/4))
+					sleep.For(ctx, between(r, env.Lease*6/10, env.Lease*3/4))
 					free()
-					sleep(ctx, env.Lease/5) // let heartbeats renew the lease
+					sleep.For(ctx, env.Lease/5) // let heartbeats renew the lease
 				}
 				return nil
 			}, files.Mend), nil

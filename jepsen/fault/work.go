@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/jepsen/changelog"
@@ -49,7 +50,7 @@ var ErrUnavailable = errors.New("the cluster is unavailable")
 // that an earlier attempt, or the healing of another fault, has been applied.
 func retryUntilApplied(ctx context.Context, what, alreadyHealed string, do func(ctx context.Context) error) error {
 	const timeout = 60 * time.Second
-	for end := time.Now().Add(timeout); ; sleep(ctx, 200*time.Millisecond) {
+	for end := time.Now().Add(timeout); ; sleep.For(ctx, 200*time.Millisecond) {
 		_, err := withTimeout(ctx, func(ctx context.Context) (struct{}, error) { return struct{}{}, do(ctx) })
 		if err == nil || client.Reason(err) == alreadyHealed {
 			return nil
@@ -116,7 +117,7 @@ func repeated(detail string, every time.Duration, send func(ctx context.Context)
 	return during(detail, func(ctx context.Context) error {
 		for ctx.Err() == nil {
 			send(ctx)
-			sleep(ctx, every)
+			sleep.For(ctx, every)
 		}
 		return nil
 	}, nothing)

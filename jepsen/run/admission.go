@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/jepsen/caller"
 	"github.com/weir-project/weir/jepsen/changelog"
@@ -179,10 +180,10 @@ func (w *contest) read(ctx context.Context, reader *caller.Caller) {
 			spec.Stale = reader.Rand.IntN(10) == 0
 			reader.Do(context.WithoutCancel(ctx), caller.Request{}, spec)
 		} else {
-			pause(ctx, 20*time.Millisecond)
+			sleep.For(ctx, 20*time.Millisecond)
 		}
 		if reader.Pinned < 0 { // pinned readers never sleep, so that they catch their server stepping down
-			pause(ctx, time.Duration(2+reader.Rand.IntN(20))*time.Millisecond)
+			sleep.For(ctx, time.Duration(2+reader.Rand.IntN(20))*time.Millisecond)
 		}
 	}
 }

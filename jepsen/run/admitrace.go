@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/jepsen/caller"
 	"github.com/weir-project/weir/jepsen/changelog"
@@ -144,7 +145,7 @@ func (r *admitRace) race(ctx context.Context, faults *fault.Scheduler, n int, lo
 		time.Sleep(delay)
 		err = faults.Inject(ctx, kill, leader, func(killed fault.Record) error {
 			race.LeaderLost = killed.Hit()
-			pause(ctx, time.Duration(r.rand.IntN(1500))*time.Millisecond)
+			sleep.For(ctx, time.Duration(r.rand.IntN(1500))*time.Millisecond)
 			return nil
 		})
 	}

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/jepsen/model"
@@ -64,7 +65,7 @@ func (c *composed) age(ctx context.Context) (err error) {
 
 // awaitTooOld sends new requests with a fixed timestamp until the cluster rejects that timestamp.
 func (c *composed) awaitTooOld(ctx context.Context, timeMS uint64) (*Aging, error) {
-	for ; ; pause(ctx, 100*time.Millisecond) {
+	for ; ; sleep.For(ctx, 100*time.Millisecond) {
 		err := probe(ctx, c.admin, &weirv1.RequestHeader{RequestId: rand.Text(), RequestTimeMs: timeMS})
 		if e, ok := errors.AsType[*client.Error](err); ok && e.Reason == "REQUEST_TOO_OLD" {
 			index, indexErr := strconv.ParseUint(e.Facts["index"], 10, 64)

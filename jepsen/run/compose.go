@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/fault"
 	"github.com/weir-project/weir/jepsen/history"
@@ -130,7 +131,7 @@ func compose(ctx context.Context, o *Options, w *Workload) (err error) {
 // initialLevel returns the feature level, which a new cluster raises shortly after it starts to serve. Release 0.1.0 stays at
 // level 1, so the wait is bounded.
 func (c *composed) initialLevel(ctx context.Context) (uint32, error) {
-	for deadline := time.Now().Add(10 * time.Second); ; pause(ctx, 50*time.Millisecond) {
+	for deadline := time.Now().Add(10 * time.Second); ; sleep.For(ctx, 50*time.Millisecond) {
 		status, err := c.admin.Status(ctx, false, nil)
 		if err != nil {
 			return 0, fmt.Errorf("read the feature level: %w", err)
@@ -230,7 +231,7 @@ func (c *composed) perform(ctx context.Context) error {
 		defer stop()
 		err := c.inject(ctx, scheduler)
 		if err == nil {
-			pause(ctx, 2*time.Second) // so that the targets of the last faults also get load after their recovery
+			sleep.For(ctx, 2*time.Second) // so that the targets of the last faults also get load after their recovery
 		}
 		c.setting.Mended, c.setting.Restores = history.Now(), c.Observer.timeline()
 		return err
@@ -261,7 +262,7 @@ func (c *composed) inject(ctx context.Context, scheduler *fault.Scheduler) error
 	defer cancel()
 	return concurrently(ctx, func(ctx context.Context) error {
 		defer cancel()
-		pause(ctx, c.options.Time)
+		sleep.For(ctx, c.options.Time)
 		scheduler.Extend(ctx)
 		return nil
 	}, func(ctx context.Context) error {

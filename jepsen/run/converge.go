@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/jepsen/checker"
 	"github.com/weir-project/weir/jepsen/history"
@@ -32,7 +33,7 @@ func (env *Environment) awaitConvergence(ctx context.Context, feeds []*feed) err
 func converge(ctx context.Context, now func() int64, poll func() ([]checker.PendingWork, uint64, error)) checker.Convergence {
 	result := checker.Convergence{Begun: now(), Bound: int64(settleTimeout)}
 	advanced, highest := result.Begun, uint64(0)
-	for ; ; pause(ctx, 100*time.Millisecond) {
+	for ; ; sleep.For(ctx, 100*time.Millisecond) {
 		pending, watermarks, err := poll()
 		if err != nil {
 			pending = []checker.PendingWork{{What: "the cluster's state cannot be read", Why: err.Error()}}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/jepsen/checker"
 	"github.com/weir-project/weir/jepsen/database"
@@ -45,7 +46,7 @@ func (f *fenceFaults) runScenarios(ctx context.Context, faults *fault.Scheduler)
 // lasting returns a callback for [fault.Scheduler.Inject] that keeps the fault active for d.
 func lasting(ctx context.Context, d time.Duration) func(fault.Record) error {
 	return func(fault.Record) error {
-		pause(ctx, d)
+		sleep.For(ctx, d)
 		return nil
 	}
 }
@@ -67,11 +68,11 @@ func (f *fenceFaults) pauseInTransaction(ctx context.Context, faults *fault.Sche
 			// The bound is one lease until expiry, a quarter lease until the sink session is terminated, and slack for machine load.
 			f.takeovers = append(f.takeovers, takeover{"owner paused in a transaction of " + t.title, agent.Name, t.sink, r.Injected, 5 * f.Lease})
 			if t.server != nil {
-				pause(ctx, 6*f.Lease)
+				sleep.For(ctx, 6*f.Lease)
 				return nil
 			}
 			// A SQLite file stays locked until the process exits, so kill the agent as a supervisor would.
-			pause(ctx, 2*f.Lease)
+			sleep.For(ctx, 2*f.Lease)
 			return faults.Inject(ctx, fault.Named("kill-agent"), agent, lasting(ctx, 0))
 		})
 		if err != nil || caught {
@@ -86,7 +87,7 @@ func (f *fenceFaults) hasStalledTransaction(ctx context.Context, t *target) (sta
 	if t.server == nil {
 		return locked(ctx, f.path(t.sinkFile()))
 	}
-	pause(ctx, stallThreshold)
+	sleep.For(ctx, stallThreshold)
 	query := "SELECT count(*) > 0 FROM pg_stat_activity WHERE state = 'idle in transaction' " +
 		"AND state_change < clock_timestamp() - interval '90 ms' AND datname = current_database()"
 	if t.server.Kind == database.MariaDB {
@@ -140,7 +141,7 @@ func (f *fenceFaults) stallSink(ctx context.Context, faults *fault.Scheduler) er
 		return err
 	}
 	err := faults.Inject(ctx, fault.RelayPartition(network.Both), f.cluster.Agents[0], lasting(ctx, 3*f.Lease))
-	pause(ctx, stall-3*f.Lease)
+	sleep.For(ctx, stall-3*f.Lease)
 	return errors.Join(err, t.server.Thaw())
 }
 

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/jepsen/changelog"
 	"github.com/weir-project/weir/jepsen/checker"
@@ -148,7 +149,7 @@ func (w *flow) awaitBacklog(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
 	half := (changelog.Start + w.feed.log.Position()) / 2
-	for ; ctx.Err() == nil; pause(ctx, 100*time.Millisecond) {
+	for ; ctx.Err() == nil; sleep.For(ctx, 100*time.Millisecond) {
 		if c, err := w.admin.Changefeed(ctx, flowFeed, nil); err == nil && c.GetWatermark().GetTs() >= half {
 			return
 		}
@@ -179,7 +180,7 @@ func (w *flow) write(ctx context.Context) error {
 func (w *flow) sampleWatermark(ctx context.Context) {
 	for ctx.Err() == nil {
 		w.mark(ctx)
-		pause(ctx, 100*time.Millisecond)
+		sleep.For(ctx, 100*time.Millisecond)
 	}
 }
 

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
 //go:embed postgres_shop.sql
@@ -57,7 +59,7 @@ func (p *postgres) runShop(ctx context.Context) error {
 		if due {
 			last = time.Now()
 		}
-		pause(ctx, 50*time.Millisecond)
+		sleep.For(ctx, 50*time.Millisecond)
 	}
 	return nil
 }

@@ -6,17 +6,18 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/api/weirv1"
 )
 
 // churnTables adds and drops tables while the changefeed lags behind their schema changes.
 func (p *postgres) churnTables(ctx context.Context) error {
 	for !p.sinkFaultsDone.Load() && ctx.Err() == nil {
-		pause(ctx, 100*time.Millisecond)
+		sleep.For(ctx, 100*time.Millisecond)
 	}
 	// Rounds are rare, because a paused changefeed has no writes for faults to hit.
 	interval := p.plan.minDuration / 2
-	for pause(ctx, interval); ctx.Err() == nil; pause(ctx, interval) {
+	for sleep.For(ctx, interval); ctx.Err() == nil; sleep.For(ctx, interval) {
 		// A round must not end halfway, with the changefeed paused or a table missing.
 		if err := p.churnOnce(context.WithoutCancel(ctx), int(p.churned.Load())); err != nil {
 			return err

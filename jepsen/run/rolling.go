@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/changelog"
 	"github.com/weir-project/weir/jepsen/checker"
 	"github.com/weir-project/weir/jepsen/cluster"
@@ -72,13 +73,13 @@ func (w *rolling) Load(ctx context.Context) error {
 	wait.Go(func() {
 		defer stop()
 		defer context.AfterFunc(ctx, func() {
-			pause(load, grace)
+			sleep.For(load, grace)
 			stop()
 		})()
 		all := w.cluster.Processes()
 		for n := 0; load.Err() == nil && (ctx.Err() == nil || !w.enough()); n++ {
 			w.restart(load, all[n%len(all)])
-			pause(load, 500*time.Millisecond)
+			sleep.For(load, 500*time.Millisecond)
 		}
 	})
 	err := w.flow.Load(load)
@@ -127,7 +128,7 @@ func (w *rolling) drain(ctx context.Context, node string) bool {
 		if n, err := w.admin.Node(ctx, node, nil); err == nil && n.GetDrain().GetConfirmedAt() != 0 {
 			return true
 		}
-		pause(ctx, 50*time.Millisecond)
+		sleep.For(ctx, 50*time.Millisecond)
 	}
 	return false
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
 // schedulingDelay measures how late the harness wakes from a short sleep. On an overloaded machine, servers lose contact
@@ -21,7 +23,7 @@ const (
 func (l *schedulingDelay) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		begun := time.Now()
-		pause(ctx, sampleEvery)
+		sleep.For(ctx, sampleEvery)
 		l.add(time.Since(begun) - sampleEvery)
 	}
 }

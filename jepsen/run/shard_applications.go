@@ -8,6 +8,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/fault"
 )
@@ -57,7 +58,7 @@ func crashLoop(_ context.Context, _ *fault.Environment, targets []*cluster.Proce
 				if err := p.Start(); err != nil && !errors.Is(err, cluster.ErrRunning) {
 					return err
 				}
-				pause(ctx, life)
+				sleep.For(ctx, life)
 			}
 			return nil
 		})

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/checker"
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/evidence"
@@ -78,7 +79,7 @@ func (f *shardFaults) loseClaims(ctx context.Context, owner *cluster.Process, ki
 	if err := errors.Join(promoteErr, err); err != nil {
 		return err
 	}
-	pause(ctx, time.Until(beforeExpiry))
+	sleep.For(ctx, time.Until(beforeExpiry))
 	f.pair.Block(f.net.Address(owner.Name))
 	f.awaitSuccessor(ctx, owner.Name)
 	for _, p := range killed {
@@ -91,7 +92,7 @@ func (f *shardFaults) loseClaims(ctx context.Context, owner *cluster.Process, ki
 		return err
 	})
 	f.failovers = append(f.failovers, failover)
-	pause(ctx, 2*shardLease)
+	sleep.For(ctx, 2*shardLease)
 	for _, p := range killed {
 		err = errors.Join(err, p.Start())
 	}
@@ -106,9 +107,9 @@ func (f *shardFaults) awaitSuccessor(ctx context.Context, owner string) {
 		return n
 	}
 	for had, end := claims(), time.Now().Add(shardLease/2); claims() >= had && time.Now().Before(end); {
-		pause(ctx, 20*time.Millisecond)
+		sleep.For(ctx, 20*time.Millisecond)
 	}
-	pause(ctx, 250*time.Millisecond) // for the rest of the claim, and a first write
+	sleep.For(ctx, 250*time.Millisecond) // for the rest of the claim, and a first write
 }
 
 // losses returns the highest id that was kept, and the writes that were not.

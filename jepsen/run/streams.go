@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/jepsen/caller"
@@ -158,7 +159,7 @@ func (w *streamWatcher) record(changes []*weirv1.Change, index uint64) {
 
 // runDirect uses the generated client. A roaming watcher leaves each server after a moment, sometimes for seconds.
 func (w *streamWatcher) runDirect(ctx context.Context, links *caller.Links, pinned int, r *rand.Rand) {
-	for ; ctx.Err() == nil; pause(ctx, 20*time.Millisecond) {
+	for ; ctx.Err() == nil; sleep.For(ctx, 20*time.Millisecond) {
 		server, stay := pinned, time.Hour
 		switch {
 		case w.finishing.Load():
@@ -166,7 +167,7 @@ func (w *streamWatcher) runDirect(ctx context.Context, links *caller.Links, pinn
 		case pinned < 0:
 			server, stay = r.IntN(links.Count()), time.Duration(50+r.IntN(500))*time.Millisecond
 			if r.IntN(12) == 0 {
-				pause(ctx, time.Duration(r.IntN(3000))*time.Millisecond)
+				sleep.For(ctx, time.Duration(r.IntN(3000))*time.Millisecond)
 			}
 		}
 		if w.relist(ctx, weirv1.NewOverviewClient(links.Conn(server))) {
@@ -205,7 +206,7 @@ func (w *streamWatcher) readStream(ctx context.Context, api weirv1.ChangesClient
 
 // runClient uses package api/client, which resumes by itself.
 func (w *streamWatcher) runClient(ctx context.Context, api *client.Client) {
-	for ; ctx.Err() == nil; pause(ctx, 20*time.Millisecond) {
+	for ; ctx.Err() == nil; sleep.For(ctx, 20*time.Millisecond) {
 		if !w.relist(ctx, weirv1.NewOverviewClient(api)) {
 			continue
 		}

@@ -6,13 +6,14 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/fault"
 )
 
 // supervise restarts processes that exit on their own.
 func (c *composed) supervise(ctx context.Context, scheduler *fault.Scheduler) {
-	for ; ctx.Err() == nil; pause(ctx, 50*time.Millisecond) {
+	for ; ctx.Err() == nil; sleep.For(ctx, 50*time.Millisecond) {
 		for _, p := range c.cluster.WithSpares() {
 			incarnations := p.Incarnations()
 			if len(incarnations) == 0 {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/evidence"
 )
 
@@ -37,7 +38,7 @@ func (c *composed) ledgerEvent(is func(*evidence.Line) bool) func(context.Contex
 					}
 				}
 			}
-			pause(ctx, pollInterval)
+			sleep.For(ctx, pollInterval)
 		}
 		return false
 	}
@@ -45,7 +46,7 @@ func (c *composed) ledgerEvent(is func(*evidence.Line) bool) func(context.Contex
 
 // snapshotBegun waits until a server writes a snapshot.
 func (c *composed) snapshotBegun(ctx context.Context) bool {
-	for ; ctx.Err() == nil; pause(ctx, pollInterval) {
+	for ; ctx.Err() == nil; sleep.For(ctx, pollInterval) {
 		for _, s := range c.cluster.Servers {
 			entries, err := os.ReadDir(filepath.Join(c.cluster.DataDir(s.Name), "snapshots"))
 			if err != nil {

@@ -6,20 +6,13 @@ import (
 	"fmt"
 	"sync"
 	"time"
-)
 
-func pause(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-	case <-timer.C:
-	}
-}
+	"github.com/weir-project/weir/jepsen/internal/sleep"
+)
 
 // eventually polls until try succeeds. On a timeout it returns the last error.
 func eventually(ctx context.Context, timeout time.Duration, try func() error) error {
-	for end := time.Now().Add(timeout); ; pause(ctx, 100*time.Millisecond) {
+	for end := time.Now().Add(timeout); ; sleep.For(ctx, 100*time.Millisecond) {
 		err := try()
 		if err == nil {
 			return nil
@@ -54,7 +47,7 @@ func concurrently(ctx context.Context, tasks ...task) error {
 // every returns a task that calls do after each interval.
 func every(interval time.Duration, do func(context.Context)) task {
 	return func(ctx context.Context) error {
-		for pause(ctx, interval); ctx.Err() == nil; pause(ctx, interval) {
+		for sleep.For(ctx, interval); ctx.Err() == nil; sleep.For(ctx, interval) {
 			do(ctx)
 		}
 		return nil

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/jepsen/caller"
 	"github.com/weir-project/weir/jepsen/changelog"
@@ -90,7 +91,7 @@ func (w *watching) Load(ctx context.Context) error {
 		wait.Go(func() {
 			for ctx.Err() == nil {
 				_ = f.poll(ctx, w.follow) // retried in the next iteration
-				pause(ctx, 60*time.Millisecond)
+				sleep.For(ctx, 60*time.Millisecond)
 			}
 		})
 	}
@@ -116,7 +117,7 @@ func (w *watching) Collect(ctx context.Context) error {
 			if try == 50 {
 				return fmt.Errorf("final read of %s: %w", f.name, err)
 			}
-			pause(ctx, 100*time.Millisecond)
+			sleep.For(ctx, 100*time.Millisecond)
 		}
 		if f != truth {
 			seen = append(seen, f.seen...)

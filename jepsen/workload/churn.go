@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/caller"
 	"github.com/weir-project/weir/jepsen/history"
 )
@@ -34,7 +35,7 @@ func (c *Churner) Run(ctx context.Context) error {
 		if err := c.renew(ctx, table); err != nil {
 			return err
 		}
-		wait(ctx, c.Pause)
+		sleep.For(ctx, c.Pause)
 	}
 	return nil
 }
@@ -63,7 +64,7 @@ func (c *Churner) renew(ctx context.Context, table string) error {
 		return err
 	}
 	if c.Client.Rand.IntN(4) == 0 {
-		wait(ctx, c.Away)
+		sleep.For(ctx, c.Away)
 	}
 	return c.changeTable(ctx, history.AddTable, table)
 }
@@ -88,13 +89,4 @@ func (c *Churner) do(ctx context.Context, spec history.Spec) (*history.Operation
 	}
 	c.count++
 	return c.Client.Doer.Do(ctx, caller.Request{ID: fmt.Sprintf("%s-%d", c.Client.Name, c.count), TimeMS: now}, spec), nil
-}
-
-func wait(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-	case <-timer.C:
-	}
 }

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/history"
 )
 
@@ -64,7 +65,7 @@ func (c *Contest) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		list, err := c.Look(ctx)
 		if err != nil { // there is no leader right now
-			wait(ctx, 50*time.Millisecond)
+			sleep.For(ctx, 50*time.Millisecond)
 			continue
 		}
 		for _, table := range c.updateTargets(list) {
@@ -80,7 +81,7 @@ func (c *Contest) Run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		wait(ctx, 150*time.Millisecond)
+		sleep.For(ctx, 150*time.Millisecond)
 	}
 	return nil
 }

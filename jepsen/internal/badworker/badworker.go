@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protowire"
 
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/api/weirv1"
 )
 
@@ -153,7 +154,7 @@ func (w *Worker) ignoreOrders(ctx context.Context, cc *grpc.ClientConn) {
 	for ctx.Err() == nil {
 		beat := &weirv1.Heartbeat{Seq: w.seq.Add(1), GateOpen: true, NewestAck: acked.Load()}
 		_ = stream.Send(&weirv1.SessionRequest{Message: &weirv1.SessionRequest_Heartbeat{Heartbeat: beat}})
-		pause(ctx, 250*time.Millisecond)
+		sleep.For(ctx, 250*time.Millisecond)
 	}
 }
 
@@ -176,7 +177,7 @@ func (w *Worker) wait(ctx context.Context, cc *grpc.ClientConn) {
 	if status.Code(err) == codes.ResourceExhausted {
 		w.turnedAway.Add(1)
 	}
-	pause(ctx, 20*time.Second) // the calls come in waves, between which the group's other calls get through
+	sleep.For(ctx, 20*time.Second) // the calls come in waves, between which the group's other calls get through
 }
 
 // watch opens a watch, and never reads from it.
@@ -192,10 +193,4 @@ func (w *Worker) watch(ctx context.Context, cc *grpc.ClientConn) {
 // query asks for the most expensive response that a worker can get.
 func (w *Worker) query(ctx context.Context, cc *grpc.ClientConn) {
 	_, _ = weirv1.NewGroupsClient(cc).ListShards(ctx, &weirv1.ListShardsRequest{Group: w.Group, PageSize: 5000})
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	ctx, cancel := context.WithTimeout(ctx, d)
-	defer cancel()
-	<-ctx.Done()
 }

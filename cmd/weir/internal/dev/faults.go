@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/fsm"
@@ -143,7 +144,7 @@ func (d *demo) untilEvery(ctx context.Context, period, limit time.Duration, cond
 		if err != nil {
 			last = err
 		}
-		if err := sleep(ctx, period); err != nil {
+		if err := clock.Sleep(ctx, clock.SystemTimers{}, period); err != nil {
 			if errors.Is(err, context.DeadlineExceeded) {
 				return fmt.Errorf("condition not met after %s: %w", limit, errors.Join(last, err))
 			}

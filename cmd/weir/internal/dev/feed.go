@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 )
 
@@ -107,7 +108,7 @@ func (f *feeder) run(ctx context.Context, path string) error {
 		if to == len(f.lines) {
 			return nil
 		}
-		if err := sleep(ctx, feedPeriod); err != nil {
+		if err := clock.Sleep(ctx, clock.SystemTimers{}, feedPeriod); err != nil {
 			return err
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
@@ -238,7 +239,7 @@ func (f *fleet) awaitHealthy(ctx context.Context, p *client.Client) error {
 		if why == "" {
 			return nil
 		}
-		if err := sleep(ctx, 100*time.Millisecond); err != nil {
+		if err := clock.Sleep(ctx, clock.SystemTimers{}, 100*time.Millisecond); err != nil {
 			if errors.Is(err, context.DeadlineExceeded) {
 				return advice.Errorf("the cluster was not healthy after %s", healthLimit).
 					Because("%s", why).
@@ -288,16 +289,4 @@ func (f *fleet) count(r role) int {
 		}
 	}
 	return n
-}
-
-// sleep waits for d, or returns ctx.Err() if ctx is done first.
-func sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-t.C:
-		return nil
-	}
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher"
@@ -47,7 +48,7 @@ func (p *footprint) follow(ctx context.Context, c *client.Client) (stop func()) 
 	following, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		for sleep(following, watchPeriod) == nil {
+		for clock.Sleep(following, clock.SystemTimers{}, watchPeriod) == nil {
 			p.update(following, c)
 		}
 	})

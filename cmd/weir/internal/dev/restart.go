@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/raftnode"
 )
 
@@ -11,7 +12,7 @@ const restartPeriod = time.Second
 
 // restartServers restarts failed servers until the context ends.
 func (f *fleet) restartServers(ctx context.Context, logf func(format string, args ...any)) {
-	for sleep(ctx, restartPeriod) == nil {
+	for clock.Sleep(ctx, clock.SystemTimers{}, restartPeriod) == nil {
 		for _, c := range f.children {
 			code, exited := c.unexpectedExit()
 			if c.role != roleServer || !exited || !restartable(code, f.count(roleServer)) {

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
@@ -95,7 +96,7 @@ func (d *shardDemo) perform(ctx context.Context) error {
 		return err
 	}
 	for _, inject := range faults {
-		if err := errors.Join(sleep(ctx, d.cfg.Pace/10), d.awaitOwners(ctx, "")); err != nil {
+		if err := errors.Join(clock.Sleep(ctx, clock.SystemTimers{}, d.cfg.Pace/10), d.awaitOwners(ctx, "")); err != nil {
 			return err
 		}
 		busy := slices.Sorted(maps.Keys(d.owners))
@@ -184,7 +185,7 @@ func (d *shardDemo) killLeader(ctx context.Context, _ *child) error {
 		return fmt.Errorf("the leader %q is not running", status.GetLeader())
 	}
 	d.logf("kill -9 %s, the leader of the servers", leader.name)
-	if err := errors.Join(sleep(ctx, demoLease), d.awaitOwners(ctx, "")); err != nil {
+	if err := errors.Join(clock.Sleep(ctx, clock.SystemTimers{}, demoLease), d.awaitOwners(ctx, "")); err != nil {
 		return err
 	}
 	d.logf("every shard is being written a lease later; restarting %s", leader.name)
@@ -234,7 +235,7 @@ func (d *shardDemo) await(ctx context.Context, what string, done func() (bool, e
 		if ok, err := done(); ok || err != nil {
 			return errors.Join(err, ctx.Err())
 		}
-		if err := sleep(ctx, jobPeriod/2); err != nil {
+		if err := clock.Sleep(ctx, clock.SystemTimers{}, jobPeriod/2); err != nil {
 			return err
 		}
 	}

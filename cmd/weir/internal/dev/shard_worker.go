@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/shards"
 )
 
@@ -43,7 +44,7 @@ func (w *demoWorker) handle(ctx context.Context, s *shards.Shard) error {
 	if err != nil {
 		return err
 	}
-	for turn := 0; sleep(ctx, jobPeriod) == nil; turn++ {
+	for turn := 0; clock.Sleep(ctx, clock.SystemTimers{}, jobPeriod) == nil; turn++ {
 		if err := s.Check(); err != nil {
 			return err
 		}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 )
@@ -103,7 +104,7 @@ func (d *demo) show(ctx context.Context) {
 		period = drawPeriod
 	}
 	s := viewState{}
-	for sleep(ctx, period) == nil {
+	for clock.Sleep(ctx, clock.SystemTimers{}, period) == nil {
 		s = d.refresh(ctx, s)
 		if ctx.Err() != nil {
 			break

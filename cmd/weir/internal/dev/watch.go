@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 )
@@ -25,7 +26,7 @@ const startGrace = 10 * time.Second
 func (f *fleet) watch(ctx context.Context, p *client.Client, logf func(format string, args ...any)) {
 	w := watcher{seen: map[string]observation{}}
 	reported := map[string]int{}
-	for sleep(ctx, watchPeriod) == nil {
+	for clock.Sleep(ctx, clock.SystemTimers{}, watchPeriod) == nil {
 		for _, c := range f.children {
 			if pid := c.pid(); pid != 0 && !c.running() && !c.exitExpected() && reported[c.name] != pid {
 				reported[c.name] = pid
