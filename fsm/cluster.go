@@ -19,7 +19,7 @@ const (
 	// A failed warm-up ends its operator, and a resize can replace shards that do not run. A group can be protected from removal, and a
 	// drain does not keep an ended worker from being evicted.
 	Level6 = 6
-	// Level7 is not released yet. It records which cursors each shard has used.
+	// Level7 is not released yet. It records which cursors each shard has used, and lets a user park a shard.
 	Level7 = 7
 	// HighestLevel is the highest level that this version understands. Release 0.5.0 froze level 6: changes to Apply go into level 7.
 	HighestLevel = Level7

@@ -22,6 +22,10 @@ func (m *ChangeShards) Code(c *wire.Coder) {
 	wire.Str(c, &m.Group)
 	wire.Slice(c, &m.Add, wire.Str[string])
 	wire.Slice(c, &m.Remove, wire.Str[string])
+	if c.Decoding() {
+		m.Park = nil
+	}
+	wire.TrailingFields(c, func() bool { return len(m.Park) > 0 }, func() { wire.Slice(c, &m.Park, wire.Str[string]) })
 }
 
 // Kind implements [Command].

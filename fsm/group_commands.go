@@ -115,11 +115,13 @@ func (s *State) shardsNamed(group Changefeed, names []string) ([]Table, Verdict)
 	return shards, accepted(Facts{})
 }
 
-// ChangeShards adds and removes shards of a group of named shards. Adding a shard that exists changes nothing, so that a large
-// list can be sent again after an interruption. [Facts.Shards] is the number of new shards.
+// ChangeShards adds and removes shards of a group of named shards, or parks shards of any group. Adding a shard that exists changes
+// nothing, so that a large list can be sent again after an interruption. [Facts.Shards] is the number of new shards.
 type ChangeShards struct {
 	Group       string
 	Add, Remove []string
+	// Park stops these shards until a [ResumeGroup]. It must be empty below [Level7], and cannot be combined with the other lists.
+	Park []string
 }
 
 func (m *ChangeShards) apply(s *State, x entryContext) Verdict {
@@ -127,6 +129,8 @@ func (m *ChangeShards) apply(s *State, x entryContext) Verdict {
 	switch {
 	case !v.OK():
 		return v
+	case len(m.Park) > 0:
+		return m.park(s, group, x)
 	case group.Group.Kind != GroupNamed && s.meta.Level >= Level5:
 		return malformed("group " + group.Name + " has a count, not named shards; change that with: weir group resize " + group.Name + " --shards N")
 	case group.Group.Kind != GroupNamed:
@@ -155,6 +159,26 @@ func (m *ChangeShards) apply(s *State, x entryContext) Verdict {
 		s.addShard(group, name, x)
 	}
 	return accepted(shardCountFacts(group, len(added)))
+}
+
+func (m *ChangeShards) park(s *State, group Changefeed, x entryContext) Verdict {
+	if v := s.RequireLevel(Level7); !v.OK() {
+		return v
+	}
+	if len(m.Add)+len(m.Remove) > 0 {
+		return malformed("a request cannot both park shards and add or remove some; send two requests")
+	}
+	if v := checkShardNames(m.Park); !v.OK() {
+		return v
+	}
+	shards, v := s.shardsNamed(group, m.Park)
+	if !v.OK() {
+		return v
+	}
+	for _, t := range shards {
+		s.parkOnRequest(t, x)
+	}
+	return accepted(shardCountFacts(group, 0))
 }
 
 // UpdateGroup replaces the placement rules of a group, which may be running, its limit of shards per worker, and its protection.

@@ -1,15 +1,19 @@
 package fsm
 
 // The shards of a group are independent, so no failure of one stops another. An ordinary failure only lengthens the scheduler's
-// backoff, however often it repeats. A fatal one parks the shard: it is not placed again until a user resumes it.
+// backoff, however often it repeats. A fatal one parks the shard: it is not placed again until a user resumes it. A user can
+// also park a shard, for example one that may be killing its workers.
 
 // EndedByLapse is the reason code with which a worker gives up a shard because its lease has lapsed. A shard's token is its epoch
 // alone, so the worker needs a new placement to fence its own delayed writes. The shard has not failed.
 const EndedByLapse = "LEASE_LAPSED"
 
-// Parking is the fatal failure that has stopped a shard. It is zero for a shard that is not parked, and for a changefeed's table.
+// ParkedOnRequest is the reason code of a shard that a user has parked.
+const ParkedOnRequest = "PARKED_ON_REQUEST"
+
+// Parking is the fatal failure, or the request, that has stopped a shard. It is zero for a shard that is not parked, and for a changefeed's table.
 type Parking struct {
-	// At is the log index of the report, and WallMS its proposer's wall clock, for display.
+	// At is the log index of the command, and WallMS its proposer's wall clock, for display.
 	At             uint64
 	WallMS         int64
 	Reason, Detail string
@@ -27,6 +31,18 @@ func (s *State) parkIfShard(row Dispatcher, why endCause, x entryContext) {
 	t.Parked = Parking{At: x.index, WallMS: x.wallMS, Reason: why.reason, Detail: why.detail}
 	s.setTable(t)
 	if row.Phase == Stopping { // if it is the origin of a move, the destination must not start
+		s.stopForPause(row, ShardParked.String(), x)
+	}
+}
+
+// parkOnRequest leaves a parked shard as it is, so that its fatal error stays visible.
+func (s *State) parkOnRequest(t Table, x entryContext) {
+	if t.IsParked() {
+		return
+	}
+	t.Parked = Parking{At: x.index, WallMS: x.wallMS, Reason: ParkedOnRequest, Detail: prefixed("by ", x.by)}
+	s.setTable(t)
+	for _, row := range s.dispatchersOfTable(t.ID) {
 		s.stopForPause(row, ShardParked.String(), x)
 	}
 }

@@ -58,3 +58,34 @@ func TestRejectedGroupCommandsSayWhatToDo(t *testing.T) {
 	c.ok(&fsm.RemoveGroup{Name: "jobs"})
 	advises(&fsm.ChangeShards{Group: "jobs", Add: []string{"c"}}, "its name is free when its last shard has stopped")
 }
+
+func TestAUserParksAShardInAnyPhase(t *testing.T) {
+	park := func(names ...string) fsm.Command { return &fsm.ChangeShards{Group: "jobs", Park: names} }
+	for phase, prepare := range map[string]func(countedCluster){
+		"running": func(countedCluster) {},
+		"moving": func(c countedCluster) {
+			c.ok(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: c.id("0"), FromAny: true, To: "jobs/b"})
+		},
+		"merging": func(c countedCluster) {
+			c.ok(&fsm.Reshard{Sources: []fsm.DispatcherID{c.id("0"), c.id("2")}, Count: 2, Targets: []fsm.NodeName{"jobs/b"}})
+		},
+	} {
+		c := newCountedCluster(t)
+		require.Equal(t, fsm.FeatureLevel, c.do(park("0")).Reason)
+		c.ok(&fsm.AnnounceServer{Server: "s1", HighestLevel: fsm.Level7})
+		c.ok(&fsm.SetFeatureLevel{Level: fsm.Level7})
+		prepare(c)
+		require.Equal(t, fsm.UnknownShard, c.do(park("1", "none")).Reason)
+		c.ok(park("0"))
+		c.restart()
+		c.ownerReports(fsm.ReportStopped, c.id("0"), 0)
+		_, row := c.shard("0")
+		require.Equal(t, fsm.Absent, row.Phase, phase)
+		start := &fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: row.ID, To: "jobs/b"}
+		require.Regexp(t, "was parked.*weir group resume jobs 0", c.do(start).Sentence(), phase)
+		other, _ := c.shard("1")
+		require.False(t, other.IsParked(), "a rejected request parks nothing")
+		require.EqualValues(t, 1, c.ok(&fsm.ResumeGroup{Name: "jobs", Shards: []string{"0"}}).Facts.Shards())
+		c.ok(start)
+	}
+}

@@ -462,6 +462,10 @@ func groupSentences() map[Reason]func(Facts) explanation {
 				next("list its shards with: weir group shards %s", f.Changefeed)
 		},
 		ShardParked: func(f Facts) explanation {
+			if f.FailureCode() == ParkedOnRequest {
+				return says("shard %s of group %s was parked%s", f.Table, f.Changefeed, prefixed(" ", f.Detail)).
+					next("run it again with: weir group resume %s", GroupArguments(f.Changefeed, f.Table))
+			}
 			return says("shard %s of group %s is parked after a fatal error%s%s",
 				f.Table, f.Changefeed, prefixed(": ", f.FailureCode()), prefixed(": ", f.Detail)).
 				next("fix the cause, then run: weir group resume %s", f.Changefeed)

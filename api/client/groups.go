@@ -25,7 +25,7 @@ func (c *Client) Groups(ctx context.Context, read *weirv1.ReadOptions) ([]*weirv
 	return collect(paginate(ctx, weirv1.NewGroupsClient(c).ListGroups, req, (*weirv1.ListGroupsResponse).GetGroups))
 }
 
-// ChangeShards adds and removes named shards. The header is optional.
+// ChangeShards adds and removes named shards, or parks shards. The header is optional.
 func (c *Client) ChangeShards(ctx context.Context, req *weirv1.ChangeShardsRequest) (*weirv1.ChangeShardsResponse, error) {
 	return weirv1.NewGroupsClient(c).ChangeShards(ctx, req)
 }

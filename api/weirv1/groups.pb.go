@@ -611,7 +611,7 @@ type Shard struct {
 	Token uint64 `protobuf:"varint,5,opt,name=token,proto3" json:"token,omitempty"`
 	// Number of its placements that have failed since the last healthy one.
 	Failures uint32 `protobuf:"varint,6,opt,name=failures,proto3" json:"failures,omitempty"`
-	// A fatal error has stopped the shard until ResumeGroup.
+	// A fatal error or a request has stopped the shard until ResumeGroup.
 	Parked bool `protobuf:"varint,7,opt,name=parked,proto3" json:"parked,omitempty"`
 	// Stable reason code and description of that error, of the last failure, or else of a stall that its worker reports.
 	Reason string `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
@@ -1336,7 +1336,7 @@ func (x *UpdateGroupResponse) GetHeader() *ResponseHeader {
 	return nil
 }
 
-// ChangeShardsRequest names at most 10,000 shards of a group of named shards.
+// ChangeShardsRequest names at most 10,000 shards. Only a group of named shards can add and remove them.
 type ChangeShardsRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Header *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -1344,7 +1344,9 @@ type ChangeShardsRequest struct {
 	// Names of 1 to 128 bytes of printable text, without a space at either end. A shard that exists is left as it is.
 	Add []string `protobuf:"bytes,3,rep,name=add,proto3" json:"add,omitempty"`
 	// Shards to stop and remove. Each must exist.
-	Remove        []string `protobuf:"bytes,4,rep,name=remove,proto3" json:"remove,omitempty"`
+	Remove []string `protobuf:"bytes,4,rep,name=remove,proto3" json:"remove,omitempty"`
+	// Shards to stop until ResumeGroup. Each must exist, and the other lists must be empty. Needs feature level 7.
+	Park          []string `protobuf:"bytes,5,rep,name=park,proto3" json:"park,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1403,6 +1405,13 @@ func (x *ChangeShardsRequest) GetAdd() []string {
 func (x *ChangeShardsRequest) GetRemove() []string {
 	if x != nil {
 		return x.Remove
+	}
+	return nil
+}
+
+func (x *ChangeShardsRequest) GetPark() []string {
+	if x != nil {
+		return x.Park
 	}
 	return nil
 }
@@ -2584,12 +2593,13 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\x15max_shards_per_worker\x18\x05 \x01(\rR\x12maxShardsPerWorker\x12\x1c\n" +
 	"\tprotected\x18\x06 \x01(\bR\tprotected\"F\n" +
 	"\x13UpdateGroupResponse\x12/\n" +
-	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\"\x85\x01\n" +
+	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\"\x99\x01\n" +
 	"\x13ChangeShardsRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x10\n" +
 	"\x03add\x18\x03 \x03(\tR\x03add\x12\x16\n" +
-	"\x06remove\x18\x04 \x03(\tR\x06remove\"]\n" +
+	"\x06remove\x18\x04 \x03(\tR\x06remove\x12\x12\n" +
+	"\x04park\x18\x05 \x03(\tR\x04park\"]\n" +
 	"\x14ChangeShardsResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x14\n" +
 	"\x05added\x18\x02 \x01(\x04R\x05added\"\xa4\x01\n" +

@@ -50,7 +50,7 @@ type GroupsClient interface {
 	ListGroups(ctx context.Context, in *ListGroupsRequest, opts ...grpc.CallOption) (*ListGroupsResponse, error)
 	// UpdateGroup changes a group's placement rules, its limit of shards per worker or its protection. The group need not be paused.
 	UpdateGroup(ctx context.Context, in *UpdateGroupRequest, opts ...grpc.CallOption) (*UpdateGroupResponse, error)
-	// ChangeShards adds and removes named shards.
+	// ChangeShards adds and removes named shards, or parks shards of any group.
 	ChangeShards(ctx context.Context, in *ChangeShardsRequest, opts ...grpc.CallOption) (*ChangeShardsResponse, error)
 	// ResizeGroup changes the count of a group, or its automatic resizing. The scheduler then splits and merges the shards while the
 	// others keep working. It needs feature level 5, and workers that have declared RegisterRequest.resizable.
@@ -235,7 +235,7 @@ type GroupsServer interface {
 	ListGroups(context.Context, *ListGroupsRequest) (*ListGroupsResponse, error)
 	// UpdateGroup changes a group's placement rules, its limit of shards per worker or its protection. The group need not be paused.
 	UpdateGroup(context.Context, *UpdateGroupRequest) (*UpdateGroupResponse, error)
-	// ChangeShards adds and removes named shards.
+	// ChangeShards adds and removes named shards, or parks shards of any group.
 	ChangeShards(context.Context, *ChangeShardsRequest) (*ChangeShardsResponse, error)
 	// ResizeGroup changes the count of a group, or its automatic resizing. The scheduler then splits and merges the shards while the
 	// others keep working. It needs feature level 5, and workers that have declared RegisterRequest.resizable.

@@ -137,7 +137,7 @@ func (e *explainer) whyAbsent() (code, text string) {
 	case e.feed.Status != fsm.ChangefeedRunning:
 		return "changefeed-stopped", "its " + e.feed.Noun() + " is not running"
 	case e.parked(e.row):
-		return "parked", "a fatal error has parked it; fix the cause, then run: " + e.resumeCommand()
+		return "parked", "it is parked; fix the cause, then run: " + e.resumeCommand()
 	case e.in.View.HoldLeftMS() > 0:
 		return "restore-hold", fmt.Sprintf("nothing starts for another %v, until the leases from before the restore have ended",
 			seconds(e.in.View.HoldLeftMS()))

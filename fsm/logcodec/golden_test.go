@@ -30,6 +30,7 @@ func fill(v reflect.Value, n *uint64) {
 	case reflect.Struct:
 		for declared, field := range v.Fields() {
 			if v.Type() == reflect.TypeFor[fsm.RegisterNode]() && declared.Name == "Group" || declared.Name == "Recopy" || declared.Name == "Protected" ||
+				declared.Name == "Park" ||
 				declared.Name == "WarmUpMS" || declared.Name == "Resizable" || declared.Name == "Receipts" || declared.Name == "FailsafeMS" {
 				continue
 			}

@@ -91,7 +91,7 @@ func shardFailureMutants() []mutant {
 		},
 		{
 			id: "parked-shard-moves-on", breaks: "a move starts a shard that its origin has parked",
-			file: "fsm/group_failures.go", old: "s.stopForPause(row, ShardParked.String(), x)", new: "",
+			file: "fsm/group_failures.go", old: "if row.Phase == Stopping {", new: "if false {",
 		},
 		{
 			id: "lapse-is-a-failure", breaks: "a lost quorum puts every shard into backoff",

@@ -13,7 +13,8 @@ func buildCreateGroup(a *args) fsm.Command {
 func buildChangeShards(a *args) fsm.Command {
 	added, _ := a.list("add")
 	removed, _ := a.list("remove")
-	return &fsm.ChangeShards{Group: a.word("a group"), Add: added, Remove: removed}
+	parked, _ := a.list("park")
+	return &fsm.ChangeShards{Group: a.word("a group"), Add: added, Remove: removed, Park: parked}
 }
 
 func buildUpdateGroup(a *args) fsm.Command {

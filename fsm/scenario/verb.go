@@ -68,7 +68,7 @@ func commandVerbs() []verb {
 		{name: "drop-tables", usage: "CHANGEFEED table=SCHEMA.NAME...", build: buildDropTables},
 		// Shard groups.
 		{name: "create-group", usage: "NAME [count=] [shards=NAME,...] [require=KEY=VALUE,...] [spread-by=KEY] [max-per-worker=] [protected=]", build: buildCreateGroup},
-		{name: "change-shards", usage: "GROUP [add=NAME,...] [remove=NAME,...]", build: buildChangeShards},
+		{name: "change-shards", usage: "GROUP [add=NAME,...] [remove=NAME,...] [park=NAME,...]", build: buildChangeShards},
 		{name: "update-group", usage: "GROUP [require=KEY=VALUE,...] [spread-by=KEY] [max-per-worker=] [protected=]", build: buildUpdateGroup},
 		{name: "resize-group", usage: "GROUP [count=] [min=] [max=] [split-rate=] [merge-rate=]", build: buildResizeGroup},
 		{name: "reshard", usage: "DISPATCHER,... count= [targets=NODE,...]", build: buildReshard},

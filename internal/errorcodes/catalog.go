@@ -53,7 +53,8 @@ var catalog = []section{
 		{"GROUP_PROTECTED", "The group is protected from removal.", "If it is the right group, run `weir group update GROUP --no-protect`."},
 		{"NOT_CONFIRMED", "The command would stop live work, and its question was not answered with yes.", "Answer yes, or add `--yes`."},
 		{"GROUP_REMOVING", "The group is being removed.", "Wait until its last shard has stopped."},
-		{"SHARD_PARKED", "A worker has reported a fatal error for the shard.", "Fix the cause, then run `weir group resume`."},
+		{"SHARD_PARKED", "A worker has reported a fatal error for the shard, or a user has parked it.", "Fix the cause, then run `weir group resume`."},
+		{"PARKED_ON_REQUEST", "A user has stopped the shard with `weir group park`.", "Run `weir group resume` when it should run again."},
 		{"SHARD_DISPATCHER", "The commands for dispatchers cannot split, merge or remove a shard.", "Use `weir group split`, `merge` or `drop`."},
 		{
 			"RESIZE_UNSUPPORTED GROUP_RESIZED", "A worker or a router has not declared that it supports resizing.",

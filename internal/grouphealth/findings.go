@@ -139,6 +139,13 @@ func (e *Evaluator) excess(c *census) Finding {
 
 func (e *Evaluator) parked(c *census) Finding {
 	t := &c.parked
+	if parking := t.table.Parked; parking.Reason == fsm.ParkedOnRequest {
+		why := strings.TrimSpace("shard " + t.table.Name + " was parked " + parking.Detail)
+		return Finding{
+			Reason: fsm.ShardParked.String(), NeedsAction: true, SinceMS: t.sinceMS, Summary: e.summarize(t.count, c, "parked"),
+			Cause: advice.Sentence(why), Detail: why, NextStep: "Resume the shard when it should run again.", Command: e.shardCommand("resume", t),
+		}
+	}
 	return Finding{
 		Reason: fsm.ShardParked.String(), NeedsAction: true, SinceMS: t.sinceMS, Detail: e.describeFailure("parked", t, c.shards),
 		Summary: e.summarize(t.count, c, "parked by a fatal error"), Cause: e.failureCause(t),

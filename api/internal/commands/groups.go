@@ -21,7 +21,10 @@ func groupCommandOf(view *fsm.View, req Request) (command fsm.Command, err error
 	case *weirv1.UpdateGroupRequest:
 		command, err = updateGroup(view, r)
 	case *weirv1.ChangeShardsRequest:
-		command = &fsm.ChangeShards{Group: r.GetGroup(), Add: r.GetAdd(), Remove: r.GetRemove()}
+		command = &fsm.ChangeShards{Group: r.GetGroup(), Add: r.GetAdd(), Remove: r.GetRemove(), Park: r.GetPark()}
+		if len(r.GetPark()) > 0 {
+			err = requireLevel(view, fsm.Level7)
+		}
 	case *weirv1.ResizeGroupRequest:
 		auto := r.GetAutoResize()
 		command, err = &fsm.ResizeGroup{Name: r.GetName(), Count: r.GetCount(), Auto: fsm.AutoResize{

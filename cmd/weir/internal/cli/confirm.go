@@ -110,11 +110,15 @@ func (x *call) ifReplicating(ctx context.Context, changefeed, what string) (stri
 }
 
 func (x *call) shardsStoppedBy(ctx context.Context, req *weirv1.ChangeShardsRequest) (string, error) {
-	if len(req.GetRemove()) == 0 {
+	stopped, verb := req.GetRemove(), "removes"
+	if len(req.GetPark()) > 0 {
+		stopped, verb = req.GetPark(), "parks"
+	}
+	if len(stopped) == 0 {
 		return "", nil
 	}
 	named, running := map[string]bool{}, 0
-	for _, name := range req.GetRemove() {
+	for _, name := range stopped {
 		named[name] = true
 	}
 	for shard, err := range x.api.Shards(ctx, &weirv1.ListShardsRequest{Group: req.GetGroup(), PageSize: 5000}) {
@@ -125,7 +129,7 @@ func (x *call) shardsStoppedBy(ctx context.Context, req *weirv1.ChangeShardsRequ
 			running++
 		}
 	}
-	return describeIf(running > 0, "and removes %s of group %s", count(running, "running shard"), req.GetGroup()), nil
+	return describeIf(running > 0, "and %s %s of group %s", verb, count(running, "running shard"), req.GetGroup()), nil
 }
 
 func (x *call) nodesStoppedBy(ctx context.Context, req *weirv1.RevokeRequest) (string, error) {

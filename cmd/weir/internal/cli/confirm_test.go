@@ -36,6 +36,7 @@ func TestAPersonIsAskedBeforeLiveWorkStops(t *testing.T) {
 		for line, want := range map[string]string{
 			"group remove g --request-id r": "group g, which runs 1 shard on 2 live workers",
 			"group pause g":                 "until it is resumed",
+			"group park g acme":             "parks 1 running shard",
 			"group drop g acme":             "1 running shard",
 			"node fence g/w1":               "all work on g/w1",
 			"tls revoke g":                  "2 live nodes",

@@ -31,6 +31,7 @@ type groupCommands struct {
 	Add     groupAdd     `cmd:"" help:"Add named shards. Shards that exist are left as they are."`
 	Drop    groupDrop    `cmd:"" help:"Stop and remove named shards."`
 	Update  groupUpdate  `cmd:"" help:"Change a group's placement rules, its limit of shards per worker, or its protection."`
+	Park    groupPark    `cmd:"" help:"Stop some shards until they are resumed."`
 	Pause   groupPause   `cmd:"" help:"Stop every shard of a group."`
 	Resume  groupResume  `cmd:"" help:"Resume a paused group, or shards that are parked or isolated."`
 	Remove  groupRemove  `cmd:"" help:"Remove a group and its shards."`

@@ -19,7 +19,7 @@ import (
 // shardsPerRequest keeps a request of the longest names within the size limit, and lets leases be renewed between requests.
 const shardsPerRequest = 1000
 
-// shardChange holds the arguments that group add and group drop share.
+// shardChange holds the arguments that group add, drop and park share.
 type shardChange struct {
 	Mutation
 
@@ -43,6 +43,15 @@ type groupDrop struct{ shardChange }
 func (c *groupDrop) Run(x *call) error {
 	return c.run(x, "dropped from", func(names []string) *weirv1.ChangeShardsRequest {
 		return &weirv1.ChangeShardsRequest{Group: c.Group, Remove: names}
+	})
+}
+
+type groupPark struct{ shardChange }
+
+// Run parks shards.
+func (c *groupPark) Run(x *call) error {
+	return c.run(x, "parked in", func(names []string) *weirv1.ChangeShardsRequest {
+		return &weirv1.ChangeShardsRequest{Group: c.Group, Park: names}
 	})
 }
 
@@ -70,7 +79,7 @@ func (c *shardChange) run(x *call, verb string, request func(names []string) *we
 			}
 			last = r.GetHeader()
 			sent += len(batch)
-			changed += r.GetAdded() + uint64(len(req.GetRemove()))
+			changed += r.GetAdded() + uint64(len(req.GetRemove())+len(req.GetPark()))
 			if time.Since(noted) >= time.Second && !x.asJSON() {
 				x.note("weir: %d of %d shards are done", sent, len(names))
 				noted = time.Now()
@@ -81,7 +90,7 @@ func (c *shardChange) run(x *call, verb string, request func(names []string) *we
 			existing = fmt.Sprintf("; %d already existed", sent-int(changed))
 		}
 		done := Done{Group: c.Group, Shards: &changed}
-		if len(whole.GetRemove()) > 0 {
+		if len(whole.GetAdd()) == 0 {
 			done.Warnings = x.warn(x.stragglers(c.Group))
 		}
 		return x.printDone(last, done, "%s %s group %s%s", count(int(changed), "shard"), verb, c.Group, existing)

@@ -146,7 +146,7 @@ func repeatEveryMutation(t *testing.T, level uint32) {
 	for _, line := range []string{
 		"group create g --named", "group add g a b", "operator add g/a --to g/w", "dispatcher pin g/a g/w", "dispatcher unpin g/a",
 		"group move g b --to w", "group pin g b w", "group unpin g b", "group drain g w", "group drain --cancel g w",
-		"group update g --spread-by zone", "group pause g", "group resume g", "group drop g a", "group remove g",
+		"group update g --spread-by zone", "group park g a", "group pause g", "group resume g", "group drop g a", "group remove g",
 	} {
 		do(ExitOK, line)
 	}

@@ -36,7 +36,7 @@ func groupMetrics() []family[serverStatus] {
 	return []family[serverStatus]{
 		groupGauge("weir_group_shards", "Shards of the group.", func(h *health) int { return h.Shards }),
 		groupGauge("weir_group_running_shards", "Shards that are working: running on a worker that the leader hears.", func(h *health) int { return h.Running }),
-		groupGauge("weir_group_parked_shards", "Shards that a fatal error has stopped until they are resumed.", func(h *health) int { return h.Parked }),
+		groupGauge("weir_group_parked_shards", "Shards that are stopped until they are resumed.", func(h *health) int { return h.Parked }),
 		groupGauge("weir_group_failing_shards", "Shards that do not work because they keep failing or killing their workers.", func(h *health) int { return h.Failing }),
 		groupGauge("weir_group_unowned_shards", "Other shards without a working owner, apart from brief handovers.",
 			func(h *health) int { return h.Unowned }),

@@ -27,16 +27,18 @@ class AutoResize(_message.Message):
     def __init__(self, min_count: _Optional[int] = ..., max_count: _Optional[int] = ..., split_load: _Optional[int] = ..., merge_load: _Optional[int] = ...) -> None: ...
 
 class ChangeShardsRequest(_message.Message):
-    __slots__ = ["add", "group", "header", "remove"]
+    __slots__ = ["add", "group", "header", "park", "remove"]
     ADD_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     HEADER_FIELD_NUMBER: _ClassVar[int]
+    PARK_FIELD_NUMBER: _ClassVar[int]
     REMOVE_FIELD_NUMBER: _ClassVar[int]
     add: _containers.RepeatedScalarFieldContainer[str]
     group: str
     header: _common_pb2.RequestHeader
+    park: _containers.RepeatedScalarFieldContainer[str]
     remove: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., group: _Optional[str] = ..., add: _Optional[_Iterable[str]] = ..., remove: _Optional[_Iterable[str]] = ...) -> None: ...
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., group: _Optional[str] = ..., add: _Optional[_Iterable[str]] = ..., remove: _Optional[_Iterable[str]] = ..., park: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ChangeShardsResponse(_message.Message):
     __slots__ = ["added", "header"]

@@ -119,7 +119,7 @@ class GroupsServicer(object):
         raise NotImplementedError('Method not implemented!')
 
     def ChangeShards(self, request, context):
-        """ChangeShards adds and removes named shards.
+        """ChangeShards adds and removes named shards, or parks shards of any group.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
