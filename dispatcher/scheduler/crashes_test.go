@@ -1,7 +1,6 @@
 package scheduler_test
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"testing"
@@ -139,14 +138,32 @@ func TestCrash_SuspectsUseWorkersOnProbation(t *testing.T) {
 	}
 }
 
-func TestCrash_ALateOneIsFoundBySpreading(t *testing.T) {
+func TestCrash_SpreadingLeavesASlowOneWithTheMostStrikes(t *testing.T) {
 	w := newCrashWorld(t, 16, 4)
-	require.LessOrEqual(t, w.killUntilIsolated(60_000), 7)
+	w.kill(slices.Repeat([]int{60_000}, 4)...)
+	require.Equal(t, 4, w.evidence(poison).Strikes)
+	require.Equal(t, 1, w.evidence(poison).Rivals)
 }
 
-func TestCrash_ALateOneMustRepeatItself(t *testing.T) {
+func TestCrash_SlowOnesIsolateNoShard(t *testing.T) {
 	w := newCrashWorld(t, 1, 2)
-	require.Equal(t, 6, w.killUntilIsolated(20_000))
+	for range 10 {
+		w.kill(20_000)
+		require.False(t, w.evidence(poison).Isolated())
+		require.LessOrEqual(t, w.poisonWaitMS(), 200)
+	}
+}
+
+func TestCrash_TwoSlowOnesEndAnIsolation(t *testing.T) {
+	w := newCrashWorld(t, 8, 3)
+	w.killUntilIsolated(4_000)
+	w.kill(8_000)
+	require.True(t, w.evidence(poison).Isolated(), "a slow disk can make one run look longer")
+	w.kill(8_000)
+	require.False(t, w.evidence(poison).Isolated())
+	require.LessOrEqual(t, w.poisonWaitMS(), 200)
+	why, _ := scheduler.Explain(scheduler.Input{View: w.s.View(), Limits: scheduler.DefaultLimits()}, poison)
+	require.Contains(t, why.Text, "strikes from crashed workers")
 }
 
 func TestCrash_ALongerRunClearsAShard(t *testing.T) {
@@ -193,17 +210,10 @@ func TestCrash_RetriesBackOffApartFromTheOthers(t *testing.T) {
 	require.LessOrEqual(t, w.poisonWaitMS(), 200)
 }
 
-func TestCrash_OneThatVariesStaysIsolatedAndIsRetriedSoon(t *testing.T) {
+func TestCrash_OneThatVariesStaysIsolated(t *testing.T) {
 	w := newCrashWorld(t, 8, 3)
 	w.confirm()
-	require.Equal(t, []int{0}, w.kill(4_000))
-	require.InDelta(t, 7_000, w.poisonWaitMS(), 400)
-}
-
-func TestCrash_UnlikeOnesCauseNoLongWait(t *testing.T) {
-	w := newCrashWorld(t, 1, 2)
-	w.kill(400, 400, 400, 4_000, 400, 4_000, 4_000)
-	require.InDelta(t, 7_000, w.poisonWaitMS(), 400)
+	require.Equal(t, []int{0, 0, 0}, w.kill(4_000, 400, 400))
 }
 
 func TestCrash_ManyRepairedShardsRecoverTogether(t *testing.T) {
@@ -331,15 +341,6 @@ func TestAWorkerWhoseRequestsFailSharesWithAnIdlePeerAtOnce(t *testing.T) {
 	}
 }
 
-func TestCrash_OnesAtRandomTimesDoNotEscape(t *testing.T) {
-	w := newCrashWorld(t, 8, 3)
-	w.killUntilIsolated(400)
-	w.kill(30_000)
-	require.LessOrEqual(t, w.poisonWaitMS(), 200, "the shard may have been repaired, and this loss be unrelated")
-	w.kill(9_000)
-	require.Equal(t, []int{0, 0, 0, 0}, w.kill(1_000, 400, 50_000, 3_000))
-}
-
 func TestAFailingShardTriesANewWorkerNext(t *testing.T) {
 	w := newGroupWorld(t, 12)
 	first, second := w.process(), w.process()
@@ -349,35 +350,8 @@ func TestAFailingShardTriesANewWorkerNext(t *testing.T) {
 	require.Len(t, w.shardsOn(healthy), 12)
 }
 
-func TestCrash_OnesAmongUnrelatedLossesCauseNoLongWait(t *testing.T) {
-	w := newCrashWorld(t, 1, 8)
-	w.killUntilIsolated(400)
-	for range 4 {
-		w.crash(slices.MinFunc(slices.DeleteFunc(slices.Collect(w.s.View().Workers("g")), isGone), byAge).Incarnation)
-		w.kill(400)
-	}
-	require.InDelta(t, 7_000, w.poisonWaitMS(), 400)
-}
-
 func isGone(n fsm.Node) bool { return n.Status != fsm.NodeStatusLive }
 
-func byAge(a, b fsm.Node) int { return cmp.Compare(a.Incarnation, b.Incarnation) }
-
-// The worker of a bad release is idle only between the retries of the shard that it has got isolated.
-func TestCrash_WorkersThatDieIdleAtTheSameAgeClearTheShards(t *testing.T) {
-	for lifeMS, isolated := range map[int]bool{12_000: false, 2_000: true} {
-		w := newCrashWorld(t, 1, 1)
-		w.killUntilIsolated(400)
-		w.stopNewest()
-		for _, ageMS := range []int{lifeMS, 12_000} {
-			w.wait(30_000)
-			idle := w.process()
-			w.wait(ageMS)
-			w.crash(idle)
-		}
-		require.Equal(t, isolated, w.evidence(poison).Isolated())
-	}
-}
 
 func TestExplainSaysWhenAnIsolatedShardIsRetried(t *testing.T) {
 	w := newCrashWorld(t, 8, 3)

@@ -170,9 +170,6 @@ func (e *explainer) whyQueued() (code, text string) {
 	case crashes.Suspect:
 		return "suspected", fmt.Sprintf("it was lost with %d workers in a row, and waits up to %v while the other suspects are tried",
 			crashes.Strikes, seconds(crashpolicy.HoldMS))
-	case e.isHeldBack(e.row):
-		return "suspected", fmt.Sprintf("it was lost with %d workers in a row, and waits up to %v to show whether the only worker crashes "+
-			"without it; to end that, start another worker or run: %s", crashes.Strikes, seconds(crashes.ClearMS), e.resumeCommand())
 	default:
 		return "queued", "it waits for its turn, because the number of concurrent starts is limited"
 	}
@@ -181,8 +178,6 @@ func (e *explainer) whyQueued() (code, text string) {
 func (e *explainer) whenRetried() string {
 	to, dueMS := e.isolation.nextRetry(e.row)
 	switch {
-	case e.nowMS >= dueMS && e.isolation.awaitsTurn(e.crashesOf(e.row), to, dueMS):
-		return fmt.Sprintf("once the isolated shard on %s has crashed or been cleared", to.name)
 	case e.nowMS >= dueMS:
 		return fmt.Sprintf("once the other shards have left %s", to.name)
 	case to.placements > 0:

@@ -131,18 +131,11 @@ func (i *isolation) retry(row fsm.Dispatcher) {
 		return
 	}
 	c, kind := i.crashesOf(row), i.kindOf(to)
-	if i.awaitsTurn(c, to, dueMS) {
-		return
-	}
 	i.reserve(to)
 	if to.free() && (to.placements == 0 || kind == crashpolicy.OnlyWorker || i.nowMS >= dueMS+c.PatienceMS(kind)) {
 		i.start(row, to, "it has killed workers, and is retried apart from the other shards")
 		i.hosted[to.node]++
 	}
-}
-
-func (i *isolation) awaitsTurn(c crashpolicy.Shard, to *member, dueMS uint64) bool {
-	return i.hosted[to.node] > 0 && i.nowMS < dueMS+c.TurnMS()
 }
 
 func (i *isolation) kindOf(m *member) crashpolicy.Destination {

@@ -86,7 +86,7 @@ func (p *planner) place(row fsm.Dispatcher) bool {
 	if to == nil {
 		return p.pinned(row) || row.Failures > 0 // these have their own preferences
 	}
-	if !p.awaitsWave(row, to) && !p.isHeldBack(row) {
+	if !p.awaitsWave(row, to) {
 		p.start(row, to, "it has no owner")
 	}
 	return true

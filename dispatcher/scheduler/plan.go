@@ -40,7 +40,6 @@ func (p *planner) plan() {
 		return
 	}
 	p.evacuate()
-	p.breakTies()
 	if p.ops.reshards == 0 { // the loads are about to change
 		p.optimize()
 	}

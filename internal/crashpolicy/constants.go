@@ -10,8 +10,6 @@ const (
 	horizonMS = 300_000
 	// Repeated is the number of crashes in a row that is no longer taken for chance. Two happen whenever machines fail one after another.
 	Repeated = 3
-	// tiedStrikes is the number of crashes after which shards that were in all of them are moved apart. Probation ends a bad canary's sooner.
-	tiedStrikes = 2 * Repeated
 )
 
 // Isolation.
@@ -35,8 +33,6 @@ const (
 const (
 	// relatedMS is the time within which two crashes are taken to have one cause. Unrelated losses are rarely that close.
 	relatedMS = 30_000
-	// sameAgeMS is that time for workers that die at the same age. It spans three retries of an isolated shard.
-	sameAgeMS = 90_000
 	// maxProbationMS bounds how long the older workers carry the shards of a healthy new one.
 	maxProbationMS = 180_000
 )

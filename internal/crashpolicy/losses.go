@@ -8,8 +8,6 @@ type loss struct {
 
 	// doomed means that workers of its age have crashed even without shards.
 	doomed bool
-	// promptRestarts counts the workers in a row, up to this one, that have each replaced the one before at once.
-	promptRestarts int
 }
 
 // readLosses returns nothing if the latest loss is older than the longest wait and the longest run after it.
@@ -25,8 +23,6 @@ func readLosses(view *fsm.View, group fsm.ChangefeedID) (losses []loss) {
 		losses = append(losses, loss{WorkerLoss: l})
 	}
 	markDoomed(losses)
-	markSameAge(losses)
-	countPromptRestarts(losses)
 	return losses
 }
 
@@ -52,10 +48,9 @@ func markDoomed(losses []loss) {
 }
 
 // repeats reports whether two crashes of idle workers have one cause. Workers that are lost together show only that a machine has failed.
-// The retries of an isolated shard leave a bad worker idle only now and then, so crashes at the same age may be further apart.
 func (l *loss) repeats(previous *loss) bool {
 	apartMS := l.EndedMS - previous.EndedMS
-	return apartMS > marginMS && (apartMS < relatedMS || apartMS < sameAgeMS && alike(l.lifeMS(), previous.lifeMS()))
+	return apartMS > marginMS && apartMS < relatedMS
 }
 
 // strikes reports whether the loss counts against one of its shards. What the process itself has said overrides any inference.
@@ -79,7 +74,5 @@ func (l *loss) undetectedMS() uint64 {
 func (l *loss) lifeMS() uint64 { return minus(l.EndedMS-l.RegisteredMS, l.SilentMS) }
 
 func (l *loss) crashedYoung() bool { return !l.Survived && l.lifeMS() < horizonMS }
-
-func alike(aMS, bMS uint64) bool { return max(aMS, bMS) <= min(aMS, bMS)*3/2+marginMS }
 
 func minus(a, b uint64) uint64 { return a - min(a, b) }

@@ -1,6 +1,18 @@
 // Package crashpolicy concludes from a group's lost workers whether a shard or a release is killing them. It is a pure function of the
 // facts in the state (fsm.WorkerLoss), so changing it changes no state hash. The scheduler acts on the conclusions, and health reports them.
 //
+// The policy has five parts:
+//
+//   - Strikes: a crash counts against each shard that the worker had (strikes.go).
+//   - Spreading: the scheduler keeps shards with strikes apart, so that only the cause of the crashes collects more.
+//   - Isolation: that shard then runs on a worker of its own (strikes.go).
+//   - Backoff: it waits before each retry, the longer the more a crash would cost (waits.go).
+//   - Probation: while new workers keep crashing, older ones get the shards (probation.go).
+//
+// A shard is isolated only on strong evidence: the process has named it, or the crashes come right after its start. Slower crashes are
+// left to a person, because a bad release or a failing machine produces the same records. Rules that try to tell those apart either
+// starve healthy shards or need exceptions that nobody on call can predict.
+//
 // docs/shards/scheduling.md states the rules for users, and dispatcher/scheduler/crashes_test.go has the situation that needs each.
 package crashpolicy
 
@@ -13,17 +25,11 @@ import (
 // Assessment is what a group's losses show in one view.
 type Assessment struct {
 	Workers Workers
-	// MayBeTied is false unless some shard was [Shard.Tied] at its last crash.
-	MayBeTied bool
 
 	view    *fsm.View
 	records map[fsm.DispatcherID]*record
 	// isolated is sorted, and includes shards that have been cleared since their last crash.
 	isolated []fsm.DispatcherID
-	// unexplained is the latest loss so far that had no isolated shard.
-	unexplained fsm.WorkerLoss
-	// isolationMS is when a shard was last isolated.
-	isolationMS uint64
 	level5      bool
 }
 
@@ -42,11 +48,9 @@ func Assess(view *fsm.View, group *fsm.Changefeed) *Assessment {
 	for i := range losses {
 		if explained := a.addStrikes(losses, &losses[i]); !explained {
 			a.Workers.add(&losses[i])
-			a.unexplained = losses[i].WorkerLoss
 		}
 	}
 	for id, r := range a.records { // sorted below
-		a.MayBeTied = a.MayBeTied || r.Tied()
 		if r.Isolated() {
 			a.isolated = append(a.isolated, id)
 		}
@@ -55,7 +59,7 @@ func Assess(view *fsm.View, group *fsm.Changefeed) *Assessment {
 	return a
 }
 
-// Of returns the evidence against a shard, or the zero value if it has been cleared, or in one crash that named no shard. Time on a
+// Of returns the evidence against a shard, or the zero value if it has been cleared or has been in only one crash. Time on a
 // worker that may be dead clears nothing, so the caller says whether the shard's worker is known to be alive.
 func (a *Assessment) Of(row fsm.Dispatcher, workerAlive bool) Shard {
 	if a.level5 {
@@ -73,9 +77,7 @@ func (a *Assessment) Of(row fsm.Dispatcher, workerAlive bool) Shard {
 	if last.Seq != r.seq || ranMS >= r.ClearMS { // the numbers differ once a user has resumed the shard
 		return Shard{}
 	}
-	s := r.Shard
-	s.doubted = s.doubted || (s.Isolated() && s.slow && a.Workers.LastMS > s.LastMS) // a crash during its wait
-	return s
+	return r.Shard
 }
 
 // MayBeIsolated lists the only shards that Of can report as isolated.

@@ -1,28 +1,26 @@
 package crashpolicy
 
+// Nothing tells Weir that an isolated shard has been repaired, so it has to try the shard again and again. Each retry may kill a worker.
+// The wait before it therefore depends on two things: how sure Weir is of the shard, and what that worker means to the other shards.
+
 // Destination is the kind of worker on which an isolated shard would be retried.
 type Destination uint8
 
-// The destinations, by what a crash there costs.
+// The destinations.
 const (
-	EmptyWorker  Destination = iota
-	BusyWorker               // its shards have to move first, and miss the worker afterwards
-	WantedWorker             // it is empty, but other isolated shards wait for it too
-	OnlyWorker               // the healthy shards have no other
+	EmptyWorker  Destination = iota // no healthy shard is on it, so a crash harms none
+	BusyWorker                      // its shards have to move first, and miss the worker afterwards
+	WantedWorker                    // it is empty, but other isolated shards wait for it too
+	OnlyWorker                      // the healthy shards have no other, and would die with it
 )
 
-// BackoffMS returns how long an isolated shard waits after a crash. Unrelated losses can isolate a healthy shard, so the waits are short
-// at first. They still let the crashed worker return, which is then empty.
+// BackoffMS returns how long an isolated shard waits after a crash.
 func (s Shard) BackoffMS(to Destination) uint64 {
 	switch {
-	case to == OnlyWorker && s.isolations > 1 && !s.doubted:
+	case to == OnlyWorker && s.isolations > 1: // only the first retry is worth the risk at once
 		return min(max(s.isolatedMS, costlyMS), memoryMS)
-	case to == WantedWorker && !s.confirmed(): // its turn must be over before theirs, or they would keep crashing together
-		return 0
-	case s.doubted && (to == EmptyWorker || to == WantedWorker): // its wait would spare no other shard, and it may be healthy
-		return 0
-	case !s.confirmed() || s.unusual:
-		return HoldMS - vacateMS
+	case !s.confirmed():
+		return unconfirmedBackoffMS(to)
 	case to == BusyWorker:
 		return min(max(s.isolatedMS/busyShare, backoffMS), memoryMS)
 	default:
@@ -30,8 +28,21 @@ func (s Shard) BackoffMS(to Destination) uint64 {
 	}
 }
 
-// PatienceMS returns how much longer it waits for its worker to become empty. Pins or a limit of shards can keep healthy shards there for
-// ever. Other isolated shards get only a head start, because after a repair they would otherwise recover one at a time.
+// unconfirmedBackoffMS is the wait of a shard that may be healthy, because unrelated losses can isolate one too. It is short, but lets the
+// crashed worker return, which is then empty.
+//
+// If several isolated shards waited equally long for one worker, they would start together and keep crashing together. The first one
+// therefore starts as soon as the worker is empty, and has had its turn when the wait of the others ends.
+func unconfirmedBackoffMS(to Destination) uint64 {
+	if to == WantedWorker {
+		return 0
+	}
+	return HoldMS - vacateMS
+}
+
+// PatienceMS returns how much longer the shard waits, after its backoff, for its worker to become empty. Without a limit it might never
+// start: pins or a limit of shards can keep healthy shards there. Other isolated shards get only a head start, because after a repair they
+// would otherwise recover one at a time.
 func (s Shard) PatienceMS(to Destination) uint64 {
 	switch {
 	case !s.confirmed():
@@ -41,15 +52,6 @@ func (s Shard) PatienceMS(to Destination) uint64 {
 	default:
 		return HoldMS
 	}
-}
-
-// TurnMS returns how much longer it waits while another isolated shard runs on its worker. A head start is too short for slow crashes, so
-// a healthy shard would keep dying with a poison shard. But a bad release gets many shards isolated, and turns would starve those.
-func (s Shard) TurnMS() uint64 {
-	if s.slow && !s.doubted {
-		return horizonMS
-	}
-	return 0
 }
 
 // Wave returns how many of a suspect's rivals may run on one worker at a time. The next ones start when those are cleared, in as many

@@ -2,6 +2,7 @@ package grouphealth
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/advice"
@@ -71,9 +72,6 @@ func (e *Evaluator) crashSeries() crashpolicy.Workers {
 func (e *Evaluator) isolationDetail(row fsm.Dispatcher) string {
 	crashes := e.crashes.Of(row, false)
 	text, last := fmt.Sprintf("was lost with %d workers in a row", crashes.Strikes), ""
-	if crashes.Strikes == 1 {
-		return joinPresent("has ended its last worker, and has reported no progress since", fsm.DisplayText(crashes.Cause))
-	}
 	for r := range e.View.History(row.ID) {
 		if r.Lost() {
 			last = ", most recently " + string(r.Node)
@@ -96,8 +94,8 @@ func (e *Evaluator) crashingWorkers(shards *census) (Finding, bool) {
 		step = "The isolated shard " + shards.isolated.table.Name + " is the likely cause, so deal with that first."
 	case shards.isolated.count > 0:
 		step += " Otherwise an isolated shard may be the cause."
-	case shards.struck.count > 1 && e.crashes.MayBeTied:
-		step += " Otherwise one shard may be the cause. With only one worker up, Weir has to hold shards back to find it, so add a worker."
+	case shards.struck.count > 0:
+		step += " " + e.parkingAdvice(shards)
 	}
 	return Finding{
 		Reason: ReasonWorkersCrashing, SinceMS: c.FirstMS, Summary: fmt.Sprintf("The workers of group %s keep crashing.", e.group.Name),
@@ -106,26 +104,66 @@ func (e *Evaluator) crashingWorkers(shards *census) (Finding, bool) {
 	}, true
 }
 
-// struck reports crashes while the shard that may cause them is still being sought. Its workers need not be young.
-func (e *Evaluator) struck(t *tally) Finding {
+// struck reports crashes that have isolated no shard. Their workers need not be young.
+func (e *Evaluator) struck(t *tally, step string) Finding {
 	why := "shard " + t.table.Name + " " + e.isolationDetail(t.row)
-	summary := "The workers of group %s keep crashing."
-	if t.strikes == 1 {
-		summary = "A worker of group %s has crashed."
-	}
 	return Finding{
-		Reason: ReasonWorkersCrashing, SinceMS: t.sinceMS, Summary: fmt.Sprintf(summary, e.group.Name),
-		Cause: advice.Sentence(why), Detail: why, Shard: t.table.Name, Command: e.shardCommand("history", t),
-		NextStep: e.crashAdvice(t.row) + " The shard is isolated if that goes on.",
+		Reason: ReasonWorkersCrashing, SinceMS: t.sinceMS, Summary: fmt.Sprintf("The workers of group %s keep crashing.", e.group.Name),
+		Cause: advice.Sentence(why), Detail: why, Shard: t.table.Name, Command: e.shardCommand("history", t), NextStep: step,
 	}
+}
+
+// listedShards limits the shards that a finding names.
+const listedShards = 8
+
+// mostStruck holds the shards that have the most strikes. If one shard causes all the crashes, it is among them.
+type mostStruck struct {
+	strikes, count int
+	names          []string // the first listedShards
+}
+
+func (m *mostStruck) add(name string, strikes int) {
+	if strikes > m.strikes {
+		*m = mostStruck{strikes: strikes}
+	}
+	if strikes < m.strikes {
+		return
+	}
+	m.count++
+	if len(m.names) < listedShards {
+		m.names = append(m.names, name)
+	}
+}
+
+// parkingAdvice says how a person can test the shards, because Weir isolates none for crashes that are slow and name no shard.
+func (e *Evaluator) parkingAdvice(c *census) string {
+	m := &c.mostStruck
+	park := "`weir group park " + fsm.GroupArguments(e.group.Name, m.names[0]) + "`"
+	if m.count == 1 {
+		return fmt.Sprintf("Only shard %s was present in all of %d crashes. To see whether they end without it, run %s.", m.names[0], m.strikes, park)
+	}
+	names := strings.Join(m.names, ", ")
+	if more := m.count - len(m.names); more > 0 {
+		names += fmt.Sprintf(" and %d more", more)
+	}
+	return fmt.Sprintf("The shards %s were each present in %d crashes in a row. To see whether those end without some of them, park these, as in %s.",
+		names, m.strikes, park)
+}
+
+// crashPatienceMS returns after how long crashes require action. Probation or isolation usually ends them before a shard has been in many.
+func (c *census) crashPatienceMS() uint64 {
+	if c.mostStruck.strikes >= manyStrikes {
+		return patienceMS
+	}
+	return longPatienceMS
 }
 
 // likelyRelease is added when most shards are isolated. A release that crashes everywhere gets them isolated one by one.
 const likelyRelease = "With most shards affected, the cause is probably the deployed code, so consider a rollback."
 
 func (e *Evaluator) mostIsolated(t *tally) Finding {
-	f := e.struck(t)
-	f.Shard, f.NextStep = "", likelyRelease
+	f := e.struck(t, likelyRelease)
+	f.Shard = ""
 	return f
 }
 

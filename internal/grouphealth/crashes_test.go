@@ -24,8 +24,8 @@ func newSceneOf(t *testing.T, shards uint32) scene {
 	s := scene{fsm.New(), t, 1}
 	s.apply(&fsm.BeginTerm{Server: "s1"})
 	s.apply(&fsm.BeginGeneration{Generation: 1, Cluster: "c", Why: fsm.GenerationBootstrap})
-	s.apply(&fsm.AnnounceServer{Server: "s1", HighestLevel: fsm.Level6})
-	s.apply(&fsm.SetFeatureLevel{Level: fsm.Level6})
+	s.apply(&fsm.AnnounceServer{Server: "s1", HighestLevel: fsm.Level7})
+	s.apply(&fsm.SetFeatureLevel{Level: fsm.Level7})
 	s.apply(&fsm.CreateGroup{Name: "g", Count: shards})
 	return s
 }
@@ -102,28 +102,38 @@ func TestTheAdviceTurnsToTheReleaseIfCrashesGoOnAfterAnIsolation(t *testing.T) {
 	}
 }
 
-func TestASlowShardIsNotBlamedWhileTheCrashLoopLasts(t *testing.T) {
-	s := newScene(t)
-	for range 6 {
+func TestSlowCrashesAreReportedUntilAPersonParksTheShard(t *testing.T) {
+	s := newSceneOf(t, 3)
+	crashWith := func(others ...fsm.DispatcherID) []Finding {
 		n := s.start()
-		s.pass(10)
+		for _, id := range others {
+			s.apply(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: id, To: n.Name})
+			scene{s.State, t, id}.report(n, fsm.PlacementReport{What: fsm.ReportRunning})
+		}
+		s.pass(200)
 		s.exit(n)
+		return s.health(session.Progress{}).Findings
 	}
-	s.register()
-	require.Regexp(t, "roll it back. Otherwise an isolated shard.*SHARD_ISOLATED", fmt.Sprint(s.health(session.Progress{}).Findings))
-}
+	crashWith(2, 3)
+	crashWith(2, 3)
+	require.Contains(t, fmt.Sprint(crashWith(2)), "The shards 0, 1 were each present in 3 crashes in a row")
+	crashWith()
+	crashWith()
+	require.Contains(t, fmt.Sprint(crashWith()), "Only shard 0 was present in all of 6 crashes. To see whether they end without it, run `weir group park g 0`")
 
-func TestShardsThatAlwaysCrashTogetherNeedAnotherWorker(t *testing.T) {
-	s := newSceneOf(t, 2)
-	for range 6 {
-		require.NotContains(t, fmt.Sprint(s.health(session.Progress{}).Findings), "so add a worker")
-		n := s.start()
-		s.apply(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: 2, To: n.Name})
-		scene{s.State, t, 2}.report(n, fsm.PlacementReport{What: fsm.ReportRunning})
-		s.pass(10)
-		s.exit(n)
-	}
-	require.Contains(t, fmt.Sprint(s.health(session.Progress{}).Findings), "so add a worker")
+	n := s.start()
+	s.pass(150)
+	findings := s.health(session.Progress{}).Findings
+	crashing := findings[len(findings)-1]
+	require.Equal(t, ReasonWorkersCrashing, crashing.Reason, "the next crash is still to come")
+	require.True(t, crashing.NeedsAction)
+	require.NotContains(t, fmt.Sprint(findings), ReasonShardIsolated)
+
+	s.apply(&fsm.ChangeShards{Group: "g", Park: []string{"0"}})
+	s.report(n, fsm.PlacementReport{What: fsm.ReportStopped})
+	advice := fmt.Sprint(s.health(session.Progress{}).Findings)
+	require.Regexp(t, "Shard 0 was parked.*weir group resume g 0", advice)
+	require.NotContains(t, advice, ReasonWorkersCrashing)
 }
 
 func TestKillsAmongCleanExitsAreNoCrashLoop(t *testing.T) {

@@ -79,11 +79,11 @@ func (e *Evaluator) findings(c *census) []Finding {
 	switch {
 	case doubtsIsolation:
 	case isCrashing:
-		add(crashing, longPatienceMS)
+		add(crashing, c.crashPatienceMS())
 	case c.isMost(&c.isolated):
 		add(e.mostIsolated(&c.isolated), longPatienceMS)
 	case c.struck.count > 0:
-		add(e.struck(&c.struck), longPatienceMS)
+		add(e.struck(&c.struck, e.crashAdvice(c.struck.row)+" "+e.parkingAdvice(c)), c.crashPatienceMS())
 	}
 	if f, found := e.failingWarmUps(); found {
 		add(f, longPatienceMS)

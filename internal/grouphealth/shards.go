@@ -35,6 +35,7 @@ type census struct {
 	isolated, restarting tally
 	failedOnce           tally // within timeoutMS
 	struck               tally // see isStruck
+	mostStruck           mostStruck
 	catching             tally
 	caught               string // the oldest warning
 
@@ -109,8 +110,9 @@ func (e *Evaluator) count() (c census) {
 			e.countCatching(&c, t, row, &report)
 		}
 		crashes := e.crashes.Of(row, e.heard(row.Incarnation))
-		if e.isStruck(crashes) {
+		if e.isStruck(crashes) && !t.IsParked() {
 			c.struck.addByCrashes(t, row, crashes.Strikes)
+			c.mostStruck.add(t.Name, crashes.Strikes)
 		}
 		switch {
 		case t.IsParked():
@@ -139,9 +141,14 @@ func (e *Evaluator) count() (c census) {
 	return c
 }
 
-// isStruck reports whether a shard that is not isolated has just been in crashes that are no chance, and may be about to cause the next.
+// manyStrikes are too many for unrelated losses.
+const manyStrikes = 2 * crashpolicy.Repeated
+
+// isStruck reports whether a shard that is not isolated may be about to cause another crash. A few crashes are reported only briefly,
+// because they may be chance. Many are reported until the shard is cleared, so that the pauses between slow crashes do not look healthy.
 func (e *Evaluator) isStruck(crashes crashpolicy.Shard) bool {
-	return !crashes.Isolated() && crashes.Strikes >= crashpolicy.Repeated && e.meta.TimeMS-crashes.LastMS < maxCrashingMS
+	recent := e.meta.TimeMS-crashes.LastMS < maxCrashingMS
+	return !crashes.Isolated() && (crashes.Strikes >= manyStrikes || crashes.Strikes >= crashpolicy.Repeated && recent)
 }
 
 // countRestarted notes the recent errors of a shard that runs, or is about to.
