@@ -20,12 +20,12 @@ func (f *facts) relearning(defect Defect) (times []Interval) {
 }
 
 // retriedBy returns by when Weir must have tried a poison shard that was repaired at the given time. If a worker is lost before the shard
-// can have worked for Recovery, that looks like its next crash.
+// can have worked for Diagnosis, that looks like its next crash.
 func (f *facts) retriedBy(repaired time.Duration) time.Duration {
 	unable := union(f.leaderless, f.noSpare)
 	due := unable.after(f.expiry(repaired), Recovery)
 	for _, l := range f.losses {
-		if f.Coincidence && l.at > repaired && l.at < due+Recovery {
+		if f.Coincidence && l.at > repaired && l.at < due+Diagnosis {
 			due = unable.after(f.expiry(l.at), Recovery)
 		}
 	}

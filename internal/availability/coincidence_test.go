@@ -3,6 +3,7 @@ package availability
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -36,6 +37,17 @@ func TestTheLongerBoundsNeedAnUnrelatedLossAndEndToo(t *testing.T) {
 		require.Contains(t, check(true, killed("c", 0, test.lostTooEarly)), test.want, name)
 		require.Contains(t, check(true), test.want, name)
 	}
+}
+
+func TestARepairedShardThatHasWorkedIsNotDoubtedAgain(t *testing.T) {
+	retriedBy := func(lost float64) time.Duration {
+		run := handoff(232)
+		run.Coincidence = true
+		run.Workers = append(run.Workers, killed("c", 0, lost), Worker{ID: "spare", Alive: span(0, end)})
+		return newFacts(&run).retriedBy(160 * time.Second)
+	}
+	require.Equal(t, 249*time.Second, retriedBy(209))
+	require.Equal(t, 200*time.Second, retriedBy(210))
 }
 
 func TestAHealthyShardMayBeTakenForPoisonOnlyBesideADefect(t *testing.T) {
