@@ -1,12 +1,23 @@
 package availability
 
-import "time"
+import (
+	"fmt"
+	"time"
+)
 
 // A crash without evidence looks the same whatever its cause, so a worker that is lost for an unrelated reason can mislead any policy.
 // Run.Coincidence then allows the longer waits of this file, and in leaseWaits that for the leases of two workers in turn.
 
-// MaxCoincidences is the share of random runs that may need the longer bounds.
-const MaxCoincidences = 0.01
+// runsPerCoincidence is the number of random runs among which one may need the longer bounds.
+const runsPerCoincidence = 100
+
+// CheckCoincidences returns an error if too many of a sample of random runs have needed the longer bounds. Even a small sample can have one.
+func CheckCoincidences(coincidences, runs int) error {
+	if allowed := max(1, runs/runsPerCoincidence); coincidences > allowed {
+		return fmt.Errorf("%d of %d worlds needed the longer bounds for coinciding faults, and only %d may", coincidences, runs, allowed)
+	}
+	return nil
+}
 
 // relearning returns the times in which Weir may have to learn of a defect again, because of an unrelated loss. It has twice as
 // long, because it must first undo what it has wrongly concluded.

@@ -63,3 +63,10 @@ func TestAHealthyShardMayBeTakenForPoisonOnlyBesideADefect(t *testing.T) {
 	require.Equal(t, []Kind{Gap}, check(142.1, defect(0, end)))
 	require.Equal(t, []Kind{Gap}, check(122.1, nil))
 }
+
+func TestOneRunInAHundredMayNeedTheLongerBounds(t *testing.T) {
+	for runs, allowed := range map[int]int{4: 1, 250: 2, 1000: 10} {
+		require.NoError(t, CheckCoincidences(allowed, runs))
+		require.Error(t, CheckCoincidences(allowed+1, runs))
+	}
+}

@@ -6,10 +6,14 @@ import (
 	"github.com/weir-project/weir/internal/availability"
 )
 
-// A random world that misses the usual bounds is checked against the longer ones for coinciding faults. Its result says so, and
-// cmd/weir/internal/simulate fails if such worlds are not rare. Fixed worlds always have the usual bounds.
+// A random world that misses the usual bounds is checked against the longer ones for coinciding faults. Any run of worlds
+// fails if such worlds are not rare. Fixed worlds always have the usual bounds.
 
 func isUnchecked(v availability.Violation) bool { return v.Kind == availability.Unchecked }
+
+func (s *site) neededLongerBounds() bool {
+	return slices.ContainsFunc(s.apps, func(a *app) bool { return a.coincidence })
+}
 
 // considerCoincidence switches the group to the longer bounds if its run so far has missed the usual ones.
 func (a *app) considerCoincidence(run *availability.Run) {

@@ -29,6 +29,8 @@ const (
 // With -runs=1 the test prints its world's result as JSON, for cmd/weir/internal/simulate.
 func TestRandomWorlds(t *testing.T) {
 	first, runs := testflag.Seed(), testflag.Runs(4)
+	var worlds int
+	var coincidences []uint64
 	for seed := first; seed < first+uint64(runs); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			selected := false
@@ -36,7 +38,11 @@ func TestRandomWorlds(t *testing.T) {
 				calm := s.planRandomWorld()
 				selected = s.isSelected()
 				if selected {
+					worlds++
 					s.runRandomWorld(calm, runs == 1)
+				}
+				if s.neededLongerBounds() {
+					coincidences = append(coincidences, seed)
 				}
 			})
 			if !selected {
@@ -44,6 +50,7 @@ func TestRandomWorlds(t *testing.T) {
 			}
 		})
 	}
+	require.NoError(t, availability.CheckCoincidences(len(coincidences), worlds), "seeds %v", coincidences)
 }
 
 // isSelected reports whether all troubles of -bubble.trouble are planned.
@@ -233,12 +240,11 @@ type worldResult struct {
 func (s *site) result(found []availability.Violation) worldResult {
 	h := fnv.New64a()
 	_, _ = fmt.Fprint(h, s.timeline("", period{To: s.end}))
-	r := worldResult{Fingerprint: h.Sum64(), Actions: s.actions, Measures: s.measures(), Contained: s.contained}
+	r := worldResult{Fingerprint: h.Sum64(), Actions: s.actions, Measures: s.measures(), Contained: s.contained, Coincidence: s.neededLongerBounds()}
 	for _, a := range s.apps {
 		run := a.record()
 		r.Callers = r.Callers.Plus(availability.CountCalls(a.serviceRecord()))
 		r.Reports += len(run.Reports)
-		r.Coincidence = r.Coincidence || run.Coincidence
 	}
 	for _, v := range found {
 		r.Violations = append(r.Violations, v.Kind)

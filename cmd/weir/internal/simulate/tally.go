@@ -198,13 +198,13 @@ func (t *tally) checkCallCounts() error {
 
 // verdict returns an error unless all seeds ran, none failed, and the minimum counts were reached.
 func (t *tally) verdict(ctx context.Context) error {
-	switch {
+	switch tooManyCoincidences := availability.CheckCoincidences(len(t.coincidences), t.done); {
 	case ctx.Err() != nil:
 		return fmt.Errorf("interrupted; resume with: -first %d", t.next-uint64(t.s.jobs))
 	case t.failures > 0:
 		return fmt.Errorf("%d of %d clusters failed", t.failures, t.done)
-	case float64(len(t.coincidences)) > 1+availability.MaxCoincidences*float64(t.done): // even a small sample can have one
-		return fmt.Errorf("more than %.0f %% of the worlds needed the longer bounds", 100*availability.MaxCoincidences)
+	case tooManyCoincidences != nil:
+		return tooManyCoincidences
 	case t.done < minRuns:
 		return nil
 	case t.s.services:
