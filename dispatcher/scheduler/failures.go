@@ -2,29 +2,31 @@ package scheduler
 
 import (
 	"cmp"
-	"iter"
 	"maps"
 	"slices"
 
 	"github.com/weir-project/weir/fsm"
 )
 
-// A node on which nothing can start is always the emptiest, so a scheduler that looks only at load sends it everything. This
-// file finds such nodes in the placement history, which is replicated and so survives a change of leader. From level 5 on,
-// suspect_workers.go does that for groups.
+// A node on which nothing can start is always the emptiest, so a scheduler that looks only at load sends it everything. This file finds
+// such nodes, whether they are agents or workers. A failure counts against its node unless one of these holds:
 //
-// A failure is blamed on its node unless the same dispatcher is failing on other nodes too. The node is then suspect for that
-// changefeed, until a later placement of the changefeed runs there or the failure is older than failureMemoryMS.
+//   - The placement had run for a long time, so the error is rare.
+//   - The dispatcher had just failed as quickly, or is still failing on other nodes. The work itself may then be broken.
+//   - A placement that began on the node afterwards has lasted clearly longer.
+//
+// An agent retries transient errors by itself, so one failure that counts makes it suspect for that changefeed. A shard's handler returns
+// every error that it meets, so a worker must also fail far more often than its peers; see peer_comparison.go.
 
 const (
-	failureMemoryMS = 600_000
-	// recordsPerPlan limits the ended placements that one plan reads, and failuresPerPlan the failed ones that it judges.
-	recordsPerPlan  = 1_024
-	failuresPerPlan = 256
+	// longRunMS is the run after which a failure is taken to be a rare error. Only the runs of shards are recorded.
+	longRunMS = 30_000
+	// clearlyLonger is the factor by which two runs must differ to count as different.
+	clearlyLonger = 4
+	// provingMS is how long a placement must run to show that it works, because a fault may show only at the first write.
+	provingMS = 3_000
 	// proofsPerNode limits the dispatchers that are scanned for one that clears a suspect.
 	proofsPerNode = 1_024
-	// provingMS is how long a placement must run to clear a suspect, because a fault may show only at the first write.
-	provingMS = 3_000
 )
 
 // Suspect is a node on which placements of a changefeed have failed recently, while nothing points to the work itself.
@@ -46,24 +48,24 @@ func Suspects(view *fsm.View) []Suspect {
 	for group := range view.Groups() {
 		all = append(all, SuspectsOf(view, group.ID)...)
 	}
-	return sortedSuspects(slices.Values(all))
+	slices.SortFunc(all, compareSuspects)
+	return all
 }
 
 // SuspectsOf is Suspects for one group, or for all changefeeds if the id is zero.
 func SuspectsOf(view *fsm.View, id fsm.ChangefeedID) []Suspect {
-	if group, _ := view.ChangefeedByID(id); group.IsGroup() && view.Meta().Level >= fsm.Level5 {
-		return sortedSuspects(maps.Values(readGroupPast(view, &group).suspects))
+	group, _ := view.ChangefeedByID(id)
+	if !group.IsGroup() || view.Meta().Level < fsm.Level5 {
+		group = fsm.Changefeed{}
 	}
-	return slices.DeleteFunc(sortedSuspects(maps.Values(readPast(view).suspects)), func(s Suspect) bool {
+	return slices.DeleteFunc(slices.SortedFunc(maps.Values(readPast(view, &group).suspects), compareSuspects), func(s Suspect) bool {
 		feed, _ := view.ChangefeedByID(s.Changefeed)
 		return s.Changefeed != id && (id != 0 || feed.IsGroup())
 	})
 }
 
-func sortedSuspects(all iter.Seq[Suspect]) []Suspect {
-	return slices.SortedFunc(all, func(a, b Suspect) int {
-		return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Changefeed, b.Changefeed))
-	})
+func compareSuspects(a, b Suspect) int {
+	return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Changefeed, b.Changefeed))
 }
 
 // suspicion is keyed by the node's name, because a restart rarely repairs a configuration.
@@ -72,144 +74,124 @@ type suspicion struct {
 	changefeed fsm.ChangefeedID
 }
 
-// past is what the recent placement history says about the nodes.
-type past struct {
-	suspects map[suspicion]Suspect
-	// interruptedMS is when a dispatcher that had been running elsewhere last failed to start on each node.
-	interruptedMS map[fsm.NodeName]uint64
-	shutdowns     shutdowns
-	// quickFailureMS is when a shard of the group last failed right after its start.
-	quickFailureMS uint64
+// run is an ended placement.
+type run struct {
+	fsm.PlacementRecord
+	// attributed means that it failed, and that the dispatcher's own history does not explain that.
+	attributed bool
 }
 
-func newPast() *past {
-	return &past{suspects: make(map[suspicion]Suspect), interruptedMS: make(map[fsm.NodeName]uint64), shutdowns: make(shutdowns)}
-}
-
-// readPast reads the history of the changefeeds.
-func readPast(view *fsm.View) *past {
-	h := newPast()
-	nowMS := view.Meta().TimeMS
-	records, failures := 0, 0
-	for r := range view.RecentPlacementsOf(0) {
-		if nowMS-r.EndedMS >= failureMemoryMS || records == recordsPerPlan || failures == failuresPerPlan {
-			break
+// attribute marks the failures that count against their nodes, and notes the moves that have ended in one. The runs are in the order of
+// their ends.
+func (h *past) attribute(view *fsm.View, runs []run) {
+	byDispatcher := make(map[fsm.DispatcherID][]*run)
+	for i := range runs {
+		byDispatcher[runs[i].Dispatcher] = append(byDispatcher[runs[i].Dispatcher], &runs[i])
+	}
+	for id, own := range byDispatcher { // the dispatchers do not affect each other, and the maximum does not depend on the order
+		if move := attributeFailures(own); move != nil {
+			h.interruptedMS[move.Node] = max(h.interruptedMS[move.Node], move.EndedMS)
 		}
-		records++
-		if r.Reason == fsm.EndedByGoodbye {
-			h.shutdowns.record(r.Node, nowMS-r.EndedMS)
-		}
-		if r.Failed() {
-			failures++
-			h.judge(view, &r)
+		if row, _ := view.Dispatcher(id); row.Phase != fsm.Running || view.Meta().TimeMS-row.PhaseMS < provingMS {
+			excuseIfFailingElsewhere(own)
 		}
 	}
-	maps.DeleteFunc(h.suspects, func(_ suspicion, s Suspect) bool { return cleared(view, &s) })
-	return h
 }
 
-// judge records a failure. Failures arrive newest first.
-func (h *past) judge(view *fsm.View, r *fsm.PlacementRecord) {
-	row, exists := view.Dispatcher(r.Dispatcher)
-	if !exists {
+// attributeFailures marks the failures of one dispatcher that its previous run does not explain. It returns the latest move that failed
+// at its destination, if any.
+func attributeFailures(runs []*run) (failedMove *run) {
+	before := &run{PlacementRecord: fsm.PlacementRecord{Reason: fsm.EndedByGoodbye}}
+	var origin fsm.NodeName
+	for _, r := range runs {
+		if r.Failed() && r.RanMS < longRunMS {
+			r.attributed = !before.Failed() || before.RanMS > clearlyLonger*r.RanMS+fsm.QuickFailureMS
+			if before.OperatorKind == fsm.OpMove {
+				failedMove, origin = r, before.Node
+			} else if r.Node == origin && !r.attributed {
+				failedMove = nil // it did no better after it had gone back
+			}
+		}
+		before = r
+	}
+	return failedMove
+}
+
+// excuseIfFailingElsewhere takes the runs of a dispatcher that has not been seen to work since. It withdraws the failure that began the
+// current series if another node has failed too.
+func excuseIfFailingElsewhere(runs []*run) {
+	for i, r := range slices.Backward(runs) {
+		if !r.Failed() {
+			return
+		}
+		if r.attributed {
+			r.attributed = !slices.ContainsFunc(runs[i:], func(later *run) bool { return later.Node != r.Node })
+			return
+		}
+	}
+}
+
+// findSuspects takes attributed runs, and the group as in readPast.
+func (h *past) findSuspects(view *fsm.View, group *fsm.Changefeed, runs []run) {
+	if group.IsGroup() {
+		newPeerComparison(view, group, runs).findSuspects(h)
 		return
 	}
-	moved, elsewhere := circumstances(view, row, r)
-	if moved {
-		h.interruptedMS[r.Node] = max(h.interruptedMS[r.Node], r.EndedMS)
-	}
-	if elsewhere {
-		return
-	}
-	table, _ := view.Table(row.Table)
-	key := suspicion{r.Node, table.Changefeed}
-	s, known := h.suspects[key]
-	if !known {
-		s = Suspect{Node: r.Node, Changefeed: table.Changefeed, LastMS: r.EndedMS, Reason: r.Reason, Detail: r.Detail, lastAt: r.EndedAt}
-	}
-	s.Failures++
-	h.suspects[key] = s
-}
-
-// circumstances reports whether the failed placement was the destination of a move, and whether the dispatcher has also
-// failed on another node and has not been seen to work since.
-func circumstances(view *fsm.View, row fsm.Dispatcher, failure *fsm.PlacementRecord) (moved, elsewhere bool) {
-	afterMove, worked := false, false
-	for r := range view.History(row.ID) {
-		switch {
-		case r.Epoch == failure.Epoch:
-			moved = afterMove
-		case r.Failed():
-			elsewhere = elsewhere || r.Node != failure.Node
-		case r.HasRun && r.Epoch < failure.Epoch:
-			elsewhere = false // those were earlier troubles
-		case r.HasRun:
-			worked = true
+	byNode := make(map[suspicion][]*run)
+	for i := range runs {
+		if row, exists := view.Dispatcher(runs[i].Dispatcher); exists {
+			table, _ := view.Table(row.Table)
+			key := suspicion{runs[i].Node, table.Changefeed}
+			byNode[key] = append(byNode[key], &runs[i])
 		}
-		afterMove = r.OperatorKind == fsm.OpMove
 	}
-	return moved, elsewhere && !worked && !provenToRun(view, row)
+	for key, own := range byNode { // each iteration has another key, so the order does not matter
+		if failures := countedFailures(view, key, own); len(failures) > 0 {
+			h.addSuspect(key, failures)
+		}
+	}
 }
 
-func provenToRun(view *fsm.View, row fsm.Dispatcher) bool {
-	return row.Phase == fsm.Running && view.Meta().TimeMS-row.PhaseMS >= provingMS
+func (h *past) addSuspect(key suspicion, failures []*run) {
+	last := failures[len(failures)-1]
+	// A timeout takes equally long each time. Runs of different lengths have worked until an error, and were not in vain.
+	shortest := slices.MinFunc(failures, func(a, b *run) int { return cmp.Compare(a.RanMS, b.RanMS) })
+	h.suspects[key] = Suspect{
+		Node: key.node, Changefeed: key.changefeed, Failures: len(failures), LastMS: last.EndedMS, Reason: last.Reason, Detail: last.Detail,
+		lastAt: last.EndedAt, ranMS: shortest.RanMS,
+	}
 }
 
-// cleared reports whether the suspect has started work of the changefeed since its last failure. Work from before does not
-// count, because open connections outlive a changed password or firewall rule.
-func cleared(view *fsm.View, s *Suspect) bool {
-	n, _ := view.Node(s.Node)
-	if running, _ := view.RunningSet(s.Changefeed, n.Incarnation); running == 0 {
-		return false
+// countedFailures returns those of a node's runs that count against it, oldest first. Work from before a failure does not discount it,
+// because open connections outlive a changed password or firewall rule.
+func countedFailures(view *fsm.View, key suspicion, runs []*run) []*run {
+	failures := slices.DeleteFunc(slices.Clone(runs), func(r *run) bool { return !r.attributed })
+	discount := func(placedAt, ranMS uint64) {
+		if ranMS >= provingMS {
+			failures = slices.DeleteFunc(failures, func(f *run) bool {
+				return f.EndedAt < placedAt && ranMS >= min(clearlyLonger*f.RanMS, longRunMS)
+			})
+		}
+	}
+	for _, r := range slices.Backward(runs) {
+		if r.HasRun && r.Operator != 0 { // an ordered stop does not record the length of the run
+			discount(r.PlacedAt, longRunMS)
+		}
+		discount(r.PlacedAt, r.RanMS)
+	}
+	n, _ := view.Node(key.node)
+	if running, _ := view.RunningSet(key.changefeed, n.Incarnation); running == 0 {
+		return failures
 	}
 	budget := proofsPerNode
 	for row := range view.DispatchersOn(n.Incarnation) {
-		if budget == 0 {
-			return true // it runs too much to be broken
+		if budget == 0 || len(failures) == 0 { // a node that runs so much is not broken
+			return nil
 		}
 		budget--
-		if row.PlacedAt <= s.lastAt || !provenToRun(view, row) {
-			continue
-		}
-		if table, _ := view.Table(row.Table); table.Changefeed == s.Changefeed {
-			return true
+		if table, _ := view.Table(row.Table); row.Phase == fsm.Running && table.Changefeed == key.changefeed {
+			discount(row.PlacedAt, view.Meta().TimeMS-row.PhaseMS)
 		}
 	}
-	return false
-}
-
-// streak describes the placements of a dispatcher that have failed since it last ended normally.
-type streak struct {
-	// failedOn maps each node to the position of its latest failure in the streak, starting at 1.
-	failedOn map[fsm.NodeName]int
-	// origin is the node from which a move took the dispatcher just before the streak.
-	origin fsm.NodeName
-	// length is the number of failures in the streak, as far as they are retained. ranMS is the run before the latest.
-	length int
-	ranMS  uint64
-	// killsNodes means that the dispatcher's nodes keep dying.
-	killsNodes bool
-}
-
-func (p *planner) streakOf(row fsm.Dispatcher) streak {
-	if row.Failures == 0 || row.Phase != fsm.Absent {
-		return streak{}
-	}
-	s := streak{failedOn: make(map[fsm.NodeName]int)}
-	position := 0
-	for r := range p.in.View.History(row.ID) {
-		position++
-		if r.Failed() {
-			s.failedOn[r.Node] = position
-			s.length, s.ranMS = s.length+1, r.RanMS
-		} else {
-			clear(s.failedOn)
-			s.origin, s.length = "", 0
-		}
-		if r.OperatorKind == fsm.OpMove {
-			s.origin = r.Node
-		}
-		s.killsNodes = row.Failures >= 2 && r.Lost()
-	}
-	return s
+	return failures
 }

@@ -3,7 +3,7 @@ package scheduler
 import "github.com/weir-project/weir/fsm"
 
 // The policies treat a shard group like a changefeed whose pool consists of the group's workers. This file has the small
-// differences; shard_errors.go, suspect_workers.go, crashes.go, isolate.go and hosts.go have the policies that only groups have.
+// differences; shard_errors.go, peer_comparison.go, crashes.go, isolate.go and hosts.go have the policies that only groups have.
 
 // startingGroup reports whether the fleet is a group whose workers have all just started. The first of them has usually created
 // the group and received every shard, and handing most of those on within the budget of moves could take minutes.

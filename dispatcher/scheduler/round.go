@@ -129,10 +129,10 @@ func (r *round) freeSlots() int {
 // pastOf returns a fleet's history. Below level 5 the records do not name their group, so all fleets share one history.
 func (r *round) pastOf(f *fleet) *past {
 	if r.hasShardPolicies(f) {
-		return readGroupPast(r.in.View, &f.group)
+		return readPast(r.in.View, &f.group)
 	}
 	if r.sharedPast == nil {
-		r.sharedPast = readPast(r.in.View)
+		r.sharedPast = readPast(r.in.View, &fsm.Changefeed{})
 	}
 	return r.sharedPast
 }

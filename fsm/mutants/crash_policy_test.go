@@ -6,7 +6,8 @@ func policyMutants() (all []leaseMutant) {
 		losses, strikes  = "internal/crashpolicy/losses.go", "internal/crashpolicy/strikes.go"
 		waits, probation = "internal/crashpolicy/waits.go", "internal/crashpolicy/probation.go"
 		choose, isolate  = "dispatcher/scheduler/choose.go", "dispatcher/scheduler/isolate.go"
-		errors, suspects = "dispatcher/scheduler/shard_errors.go", "dispatcher/scheduler/suspect_workers.go"
+		errors, suspects = "dispatcher/scheduler/shard_errors.go", "dispatcher/scheduler/peer_comparison.go"
+		failures         = "dispatcher/scheduler/failures.go"
 	)
 	for _, m := range []struct{ rule, file, old, mutated, test string }{
 		// The rules for crashes. Their number is limited, so that a person on call can predict them.
@@ -41,8 +42,9 @@ func policyMutants() (all []leaseMutant) {
 		{"error-goes-back", choose, "case c.streak.length == 1 &&", "case false &&", "TestAShardThatFailsAfterAMoveGoesBack"},
 		{"suspect-worker", suspects, "if len(c.live) < 2 {", "if true {", "TestASuspectStaysOneUnderANewName"},
 		{"suspect-host", suspects, "r.EndedAt < n.RegisteredAt", "false", "TestASuspectStaysOneUnderANewName"},
-		{"shortest-run", suspects, "slices.MinFunc", "slices.MaxFunc", "TestOneLongRunDoesNotDelayTheProbeOfASuspect"},
-		{"broken-shard", suspects, "= !before.Failed() ||", "= true ||", "TestABrokenShardMakesNoWorkerSuspect"},
+		{"shortest-run", failures, "slices.MinFunc", "slices.MaxFunc", "TestOneLongRunDoesNotDelayTheProbeOfASuspect"},
+		{"broken-shard", failures, "= !before.Failed() ||", "= true ||", "TestABrokenShardMakesNoWorkerSuspect"},
+		{"failing-elsewhere", failures, "later.Node != r.Node", "false", "TestADispatcherThatFailsEverywhereCondemnsNoNode"},
 		{"peer-comparison", suspects, "if c.exceedsAPeer(", "if true || c.exceedsAPeer(", "TestARareErrorRestartsItsShardAtOnceAndBlamesNoWorker"},
 	} {
 		all = append(all, leaseMutant{
