@@ -76,7 +76,7 @@ func (i *isolation) spare(m *member) bool {
 
 func (i *isolation) reserve(m *member) {
 	if i.spare(m) {
-		m.trust, m.proven = max(m.trust, reserved), false
+		m.distrust(reserved)
 	}
 }
 

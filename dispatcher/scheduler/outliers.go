@@ -26,22 +26,8 @@ func (p *planner) warmsUpInVain(op *fsm.Operator) bool {
 	return slices.ContainsFunc(p.pool(p.feedByID(p.group.ID)).members, func(m member) bool { return !m.ejected && m.placements < m.capacity })
 }
 
-// judgeOutliers keeps shards away from ejected workers, and further shards from those on trial.
-func (o *pool) judgeOutliers() {
-	for i := range o.members {
-		o.members[i].judgeOutlier()
-	}
-}
-
-// judgeOutlier is repeated after each assignment, because one plan can place many shards.
-func (m *member) judgeOutlier() {
-	switch {
-	case m.ejected:
-		m.trust, m.proven = ejected, false
-	case m.onTrial && m.dispatchers > 0:
-		m.trust, m.proven = max(m.trust, onProbation), false
-	}
-}
+// hasTrialShard reports whether a worker that was ejected has the one shard with which it must show that it serves again.
+func (n *node) hasTrialShard() bool { return n.onTrial && n.dispatchers > 0 }
 
 // needsComparison reports whether the requests of a shard's worker fail while all its peers are idle. Only a peer's error rate can show that the
 // worker is the cause, so balancing must not wait for the cooldown.

@@ -165,7 +165,9 @@ func (p *planner) assign(row fsm.Dispatcher, to *member, rate float64) {
 	to.placements++
 	to.starts--
 	p.adjust(to.node, 1, rate)
-	to.judgeOutlier()
+	if to.hasTrialShard() { // one plan can place many shards
+		to.distrust(onProbation)
+	}
 	p.pool(p.feedOf(row)).count(to, 1, rate+p.idle)
 }
 

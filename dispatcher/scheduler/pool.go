@@ -103,7 +103,6 @@ func (p *planner) pool(f *feed) *pool {
 		}
 	}
 	p.judgeMembers(f)
-	f.pool.judgeOutliers()
 	p.estimateShares(f)
 	f.pool.formZones(f.Placement.SpreadBy)
 	return f.pool

@@ -10,19 +10,23 @@ import (
 // destination can do. A node that performs checks must first pass one. A node that runs nothing of the changefeed then gets
 // one dispatcher, the probe, and gets more only once that runs. After a failed probe, the node waits for Limits.ProbeMS.
 
-// trust ranks the members of a pool by their recent record. Lower is better.
+// trust is the scheduler's one judgment of a node, as a destination for one changefeed or group. Lower is better. Each kind of evidence
+// sets a minimum, and the worst decides. A member that is not trusted is never proven.
 type trust uint8
 
 const (
 	trusted     trust = iota
 	waiting           // a probe of some changefeed has just failed there
 	failsToLoad       // a warm-up has recently failed there; see warm_up.go
-	onProbation       // it is a new worker of a group whose workers keep crashing; see crashes.go
+	onProbation       // it has yet to outlive the workers that keep crashing, or to serve one shard after an ejection
 	reserved          // it is kept free for shards that kill their workers; see isolate.go
-	suspect           // placements of this changefeed have failed there
-	unreachable       // its check has failed
-	ejected           // it does not serve its callers; see outliers.go
+	suspect           // placements of this changefeed have failed there; see failures.go
+	unreachable       // it is an agent whose check has failed
+	ejected           // it is a worker that does not serve its callers; see outliers.go
 )
+
+// distrust lowers the trust in a member to the given level, unless it is lower already.
+func (m *member) distrust(level trust) { m.trust, m.proven = max(m.trust, level), false }
 
 // maxProbeDoublings limits the growth of the interval between the probes of a suspect.
 const maxProbeDoublings = 3
@@ -40,26 +44,33 @@ func (p *planner) proven(f *feed, n *node) bool {
 // judgeMembers sets the trust of a new pool's members.
 func (p *planner) judgeMembers(f *feed) {
 	probationMS := p.probationMS()
-	if len(p.checks)+len(p.past.suspects)+len(p.past.interruptedMS) == 0 && probationMS == 0 && !p.hasWarmUpFailures {
-		return
-	}
 	for i := range f.pool.members {
 		m := &f.pool.members[i]
-		check, checked := p.checks[Route{m.incarnation, f.ID}]
-		_, suspected := p.past.suspects[suspicion{m.name, f.ID}]
-		switch {
-		case checked && !check.OK:
-			m.trust = unreachable
-		case suspected:
-			m.trust = suspect
-		case m.ageMS < probationMS:
-			m.trust = onProbation
-		case p.hasWarmUpFailures && warmup.Recent(p.in.View, p.warmUpFailureOn(m.node)):
-			m.trust = failsToLoad
-		case !m.proven && p.justInterrupted(m.node):
-			m.trust = waiting
+		if level := p.judge(f, m, probationMS); level != trusted {
+			m.distrust(level)
 		}
-		m.proven = m.proven && m.trust == trusted
+	}
+}
+
+// judge returns the level of the worst evidence against a member.
+func (p *planner) judge(f *feed, m *member, probationMS uint64) trust {
+	check, checked := p.checks[Route{m.incarnation, f.ID}]
+	_, suspected := p.past.suspects[suspicion{m.name, f.ID}]
+	switch {
+	case m.ejected:
+		return ejected
+	case checked && !check.OK:
+		return unreachable
+	case suspected:
+		return suspect
+	case m.ageMS < probationMS || m.hasTrialShard():
+		return onProbation
+	case p.hasWarmUpFailures && warmup.Recent(p.in.View, p.warmUpFailureOn(m.node)):
+		return failsToLoad
+	case !m.proven && p.justInterrupted(m.node):
+		return waiting
+	default:
+		return trusted
 	}
 }
 

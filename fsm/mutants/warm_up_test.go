@@ -55,7 +55,7 @@ func failedWarmUpMutants() (all []leaseMutant) {
 	add("resize-no-backoff", "a failed step is repeated at once", "dispatcher/scheduler/resize.go",
 		"warmup.RetryAtMS(&failure)", "min(0, warmup.RetryAtMS(&failure))", byNamedTest("./shards", "TestAResizeThatCannotWarmUpBacksOffAndKeepsTheOldShards"))
 	add("worker-no-backoff", "a worker that cannot load is trusted", "dispatcher/scheduler/trust.go",
-		"m.trust = failsToLoad", "m.trust = trusted", byNamedTest("./shards", "TestAWorkerThatCannotWarmUpInterruptsNothing"))
+		"return failsToLoad", "return trusted", byNamedTest("./shards", "TestAWorkerThatCannotWarmUpInterruptsNothing"))
 	add("shard-no-backoff", "a failed move is repeated at once", "dispatcher/scheduler/warm_up.go",
 		"return p.nowMS < dueMS", "return p.nowMS < min(0, dueMS)", byNamedTest("./shards", "TestAShardThatCannotWarmUpIsRetriedWhileItsOwnerLeaves"))
 	add("no-last-resort", "a worker that shuts down waits for a backoff", "dispatcher/scheduler/warm_up.go",
