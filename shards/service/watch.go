@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/shards/internal/streak"
 )
 
 const (
@@ -32,7 +33,7 @@ func (t *tenure) watch(progressDeadline time.Duration) {
 		period = min(period, progressDeadline/4)
 	}
 	respondedAt := shard.Worker().Node.Elapsed()
-	var errors errorStreak
+	var errors streak.Streak
 	for clock.Sleep(t.stopping, clock.SystemTimers{}, period) == nil {
 		now, idle := shard.Worker().Node.Elapsed(), t.requests.idle()
 		if idle && progressDeadline > 0 {
@@ -42,12 +43,17 @@ func (t *tenure) watch(progressDeadline time.Duration) {
 		if succeeded+failed > 0 || idle && abandoned == 0 {
 			respondedAt = now
 		}
-		errors.add(now, succeeded, failed)
+		if succeeded > 0 || errors.Pause(now) > errorMemory {
+			errors = streak.Streak{}
+		}
+		if succeeded == 0 && failed > 0 {
+			errors.Add(failed, now, now)
+		}
 		switch {
 		case now-respondedAt >= stalledAfter:
 			shard.SetStall(t, "HANDLER_STUCK", "the shard has requests, but they hang or their callers give up first", respondedAt)
-		case errors.count >= stalledErrors && errors.last-errors.first >= stalledAfter:
-			shard.SetStall(t, "REQUESTS_FAILING", fmt.Sprintf("the shard's last %d requests have all failed", errors.count), errors.first)
+		case errors.Reaches(stalledErrors, stalledAfter):
+			shard.SetStall(t, "REQUESTS_FAILING", fmt.Sprintf("the shard's last %d requests have all failed", errors.Count), errors.Since)
 		default:
 			shard.ClearStall(t)
 		}
@@ -66,21 +72,5 @@ func (t *tenure) watchTurn() (end func()) {
 			<-reported
 			shard.ClearStall(reported)
 		}
-	}
-}
-
-// errorStreak describes the errors since a shard's last success.
-type errorStreak struct {
-	count       uint64
-	first, last time.Duration
-}
-
-func (s *errorStreak) add(now time.Duration, succeeded, failed uint64) {
-	if succeeded > 0 || s.count == 0 || now-s.last > errorMemory {
-		*s = errorStreak{first: now}
-	}
-	if succeeded == 0 && failed > 0 {
-		s.count += failed
-		s.last = now
 	}
 }

@@ -81,7 +81,7 @@ func (c *call) run(ctx context.Context, work func() error) error {
 	})
 	p, panicked := err.(*panicError) //nolint:errorlint // only the supervisor returns one, unwrapped
 	if called.Load() && err != nil && (panicked || !inRequest(ctx)) {
-		c.claim.streak.extend(elapsedAt(c.shard, began), progress, err)
+		c.claim.rollbacks.addRollback(elapsedAt(c.shard, began), progress, err)
 	}
 	if panicked {
 		panic(p.value)
@@ -90,7 +90,7 @@ func (c *call) run(ctx context.Context, work func() error) error {
 	case declined.Load():
 		c.claim.outage.end()
 	case err != nil && !futile:
-		c.claim.outage.extend(elapsedAt(c.shard, began), err)
+		c.claim.outage.addOutage(elapsedAt(c.shard, began), err)
 	}
 	if err == nil || errors.Is(err, ErrCommitUnknown) {
 		return err
@@ -194,7 +194,7 @@ func (c *call) guarded(guard sqlfence.Guard, t transaction) error {
 			return err
 		}
 		c.claim.outage.end()
-		c.claim.streak.end()
+		c.claim.rollbacks.end()
 		c.shard.NoteProgress()
 		return nil
 	})

@@ -37,8 +37,7 @@ type claim struct {
 	lock  semaphore                      // held by the call that advances the claim
 	owner atomic.Pointer[sqlfence.Owner] // nil until the claim is complete
 
-	outage  outage
-	streak  streak
+	outage, rollbacks failedCalls
 	runners runners
 }
 
@@ -46,7 +45,7 @@ func claimOf(db *sql.DB, shard *worker.Shard) *claim {
 	c, _ := loadOrCreate(shard.Claims(), db, func() *claim {
 		return &claim{
 			shard: shard, began: shard.Worker().Node.Elapsed(), lock: make(semaphore, 1),
-			outage: outage{expiringStall: expiringStall{shard: shard}}, streak: streak{expiringStall: expiringStall{shard: shard}},
+			outage: failedCalls{shard: shard}, rollbacks: failedCalls{shard: shard},
 			runners: runners{jobs: make(chan func()), ended: shard.Lasting().Done()},
 		}
 	})

@@ -12,6 +12,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/shards/internal/streak"
 )
 
 const (
@@ -34,13 +35,14 @@ type Peers struct {
 
 	mu      sync.Mutex
 	failing map[Peer]*failures
+	began   time.Time // the origin of the times in failures
 }
 
 type failures struct {
-	count       int
-	first, last time.Time
+	streak.Streak
+
 	// neededAt is when the peer last had a shard, as far as this worker knows.
-	neededAt  time.Time
+	neededAt  time.Duration
 	detail    string
 	connected bool // the latest failure came after a connection had been opened
 }
@@ -50,15 +52,15 @@ func (p *Peers) Failed(peer Peer, err error, connected bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.sweep()
-	now, f := clock.Wall(), p.failing[peer]
+	now, f := p.now(), p.failing[peer]
 	if f == nil {
-		f = &failures{first: now, neededAt: now}
+		f = &failures{neededAt: now}
 		p.failing[peer] = f
 		p.some.Store(true)
 	}
 	text := err.Error()
-	f.count++
-	f.last, f.connected, f.detail = now, connected, strings.ToValidUTF8(text[:min(len(text), maxDetail)], "")
+	f.Add(1, now, now)
+	f.connected, f.detail = connected, strings.ToValidUTF8(text[:min(len(text), maxDetail)], "")
 }
 
 // Delivered records that a peer has executed a request.
@@ -100,7 +102,7 @@ func (p *Peers) ToProbe(owners []Peer) (peers []Peer) {
 	for _, peer := range p.sorted() {
 		f := p.failing[peer]
 		if slices.Contains(owners, peer) {
-			f.neededAt = clock.Wall()
+			f.neededAt = p.now()
 		}
 		if !f.connected && len(peers) < session.MaxUnreached {
 			peers = append(peers, peer)
@@ -113,7 +115,7 @@ func (p *Peers) unreached() (all []session.Unreached) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, peer := range p.sorted() {
-		if f := p.failing[peer]; f.count >= enoughFailures && f.last.Sub(f.first) >= complainAfter && len(all) < session.MaxUnreached {
+		if f := p.failing[peer]; f.Reaches(enoughFailures, complainAfter) && len(all) < session.MaxUnreached {
 			all = append(all, session.Unreached{Node: fsm.NodeName(peer.Node), Address: peer.Address, Detail: f.detail})
 		}
 	}
@@ -124,16 +126,18 @@ func (p *Peers) unreached() (all []session.Unreached) {
 func (p *Peers) sorted() []Peer {
 	p.sweep()
 	return slices.SortedFunc(maps.Keys(p.failing), func(a, b Peer) int {
-		return cmp.Or(p.failing[b].neededAt.Compare(p.failing[a].neededAt), cmp.Compare(a.Node, b.Node))
+		return cmp.Or(cmp.Compare(p.failing[b].neededAt, p.failing[a].neededAt), cmp.Compare(a.Node, b.Node))
 	})
 }
 
 // sweep requires the lock.
 func (p *Peers) sweep() {
 	if p.failing == nil {
-		p.failing = map[Peer]*failures{}
+		p.failing, p.began = map[Peer]*failures{}, clock.Wall()
 	}
-	now := clock.Wall()
-	maps.DeleteFunc(p.failing, func(_ Peer, f *failures) bool { return now.Sub(f.last) > forgetAfter || now.Sub(f.neededAt) > probeFor })
+	now := p.now()
+	maps.DeleteFunc(p.failing, func(_ Peer, f *failures) bool { return f.Pause(now) > forgetAfter || now-f.neededAt > probeFor })
 	p.some.Store(len(p.failing) > 0)
 }
+
+func (p *Peers) now() time.Duration { return clock.Wall().Sub(p.began) }

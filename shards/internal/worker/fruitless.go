@@ -9,6 +9,7 @@ import (
 	lru "github.com/hashicorp/golang-lru/v2"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/shards/internal/streak"
 )
 
 // fruitlessMemory is how long a fruitless run is held against a shard. The shard may try several other workers before it returns.
@@ -23,10 +24,12 @@ type fruitlessRuns struct {
 	byShard *lru.Cache[string, fruitlessRun]
 }
 
+// fruitlessRun is the latest of a shard's consecutive fruitless runs.
 type fruitlessRun struct {
-	since       time.Duration // when the first of the consecutive fruitless runs began
-	ended, took time.Duration
-	detail      string
+	streak.Streak
+
+	took   time.Duration
+	detail string
 }
 
 func (f *fruitlessRuns) cache() *lru.Cache[string, fruitlessRun] {
@@ -37,16 +40,17 @@ func (f *fruitlessRuns) cache() *lru.Cache[string, fruitlessRun] {
 }
 
 func (f *fruitlessRuns) add(shard string, began, ended time.Duration, detail string) {
-	run := fruitlessRun{since: began, ended: ended, took: ended - began, detail: strings.Clone(detail[:min(len(detail), maxStallDetail)])}
+	run := fruitlessRun{took: ended - began, detail: strings.Clone(detail[:min(len(detail), maxStallDetail)])}
 	if previous, found := f.last(shard, began); found {
-		run.since = previous.since
+		run.Streak = previous.Streak
 	}
+	run.Add(1, began, ended)
 	f.cache().Add(shard, run)
 }
 
 func (f *fruitlessRuns) last(shard string, now time.Duration) (fruitlessRun, bool) {
 	run, found := f.cache().Peek(shard)
-	return run, found && now-run.ended < fruitlessMemory
+	return run, found && run.Pause(now) < fruitlessMemory
 }
 
 func (f *fruitlessRuns) forget(shard string) { f.cache().Remove(shard) }

@@ -94,7 +94,7 @@ func (r *runner) beginProgress() {
 		return
 	}
 	r.progress.doubtedTo = now + max(minRetryStall, 2*previous.took)
-	r.SetStall(&r.progress, reasonRetrying, "the handler has made no progress since this failure: "+previous.detail, previous.since)
+	r.SetStall(&r.progress, reasonRetrying, "the handler has made no progress since this failure: "+previous.detail, previous.Since)
 }
 
 // endProgress remembers for the shard's next handler how this one has ended. A handler that has worked, but fails while it is stalled,
