@@ -32,11 +32,11 @@ type supervision struct {
 }
 
 // supervise returns the context of an attempt. The caller must call end.
-func (c *courier) supervise(ctx context.Context, to destination) (context.Context, *supervision) {
+func (f *forwarder) supervise(ctx context.Context, to destination) (context.Context, *supervision) {
 	s := &supervision{}
 	ctx, s.cancel = context.WithCancelCause(ctx)
 	s.disarm = clock.AfterFunc(superviseAfter, func() {
-		lag, cause := s.awaitCause(ctx, c, to)
+		lag, cause := s.awaitCause(ctx, f, to)
 		_ = clock.Sleep(ctx, clock.SystemTimers{}, lag)
 		_ = clock.Sleep(ctx, clock.SystemTimers{}, time.Duration(s.grace.Load()))
 		s.mu.Lock()
@@ -49,16 +49,16 @@ func (c *courier) supervise(ctx context.Context, to destination) (context.Contex
 	return ctx, s
 }
 
-func (s *supervision) awaitCause(ctx context.Context, c *courier, to destination) (lag time.Duration, cause error) {
+func (s *supervision) awaitCause(ctx context.Context, f *forwarder, to destination) (lag time.Duration, cause error) {
 	for ctx.Err() == nil {
-		route, changed, _ := c.router.Route(to.key) // without a route, nothing is known about the owner
+		route, changed, _ := f.router.Route(to.key) // without a route, nothing is known about the owner
 		switch {
 		case route.Token > to.Token || route.Obstacle != "":
 			return responseLag, errOwnerReplaced
-		case c.retired.Err() == nil:
+		case f.retired.Err() == nil:
 			select {
 			case <-changed:
-			case <-c.retired.Done():
+			case <-f.retired.Done():
 			case <-ctx.Done():
 			}
 		case s.grace.Load() > 0:

@@ -12,14 +12,14 @@ type groupInProcess struct {
 	group   string
 }
 
-// openClients has the *courier of each open [Client] as its keys.
+// openClients has the *forwarder of each open [Client] as its keys.
 var openClients sync.Map //nolint:gochecknoglobals // a client and a service are created separately
 
 // hasClient reports whether the process has a client of the group. A service's requests can then call each other, and since its
 // workers run the same program, each knows that before the first such call.
 func (g groupInProcess) hasClient() bool {
 	for key := range openClients.Range {
-		if c, ok := key.(*courier); ok && c.home == g {
+		if c, ok := key.(*forwarder); ok && c.home == g {
 			return true
 		}
 	}

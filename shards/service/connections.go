@@ -18,15 +18,15 @@ import (
 // keepConnection is how long an unused connection is kept. Addresses come and go with every deploy.
 const keepConnection = time.Minute
 
-func (c *courier) connect(address string) (*grpc.ClientConn, error) {
+func (f *forwarder) connect(address string) (*grpc.ClientConn, error) {
 	security := insecure.NewCredentials()
-	if c.PeerTLS != nil {
-		security = credentials.NewTLS(c.PeerTLS)
-		if c.self != "" {
+	if f.PeerTLS != nil {
+		security = credentials.NewTLS(f.PeerTLS)
+		if f.self != "" {
 			security = peerTLS{security}
 		}
 	}
-	return grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(security), grpc.WithContextDialer(c.dial),
+	return grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(security), grpc.WithContextDialer(f.dial),
 		grpc.WithDisableRetry(), grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32))) // the caller has its own limit
 }
 

@@ -22,8 +22,8 @@ type undelivered struct{ cause error }
 
 func (u *undelivered) Error() string { return u.cause.Error() }
 
-// parcel is a request to be delivered.
-type parcel struct {
+// outgoingRequest is a request on its way to the owner of its key.
+type outgoingRequest struct {
 	key string
 	// size returns the memory that it takes while it is held.
 	size func() int
@@ -43,46 +43,46 @@ type destination struct {
 func (d destination) peer() traffic.Peer { return traffic.Peer{Node: d.Node, Address: d.Address} }
 
 // deliver has the request executed, and returns the result of its last remote attempt.
-func (c *courier) deliver(ctx context.Context, p parcel) error {
-	if p.local != nil && p.local() {
+func (f *forwarder) deliver(ctx context.Context, out outgoingRequest) error {
+	if out.local != nil && out.local() {
 		return nil
 	}
-	route, err := c.attempt(ctx, p)
+	route, err := f.attempt(ctx, out)
 	if obstacle, again := errors.AsType[*undelivered](err); again {
-		err = c.deliverLater(ctx, p, route, obstacle)
+		err = f.deliverLater(ctx, out, route, obstacle)
 	}
 	switch {
 	case errors.Is(err, ErrNotExecuted):
-		c.meter.NotExecuted.Add(1)
+		f.meter.NotExecuted.Add(1)
 	case errors.Is(err, ErrOutcomeUnknown):
-		c.meter.Unknown.Add(1)
+		f.meter.Unknown.Add(1)
 	default:
-		c.meter.Delivered.Add(1)
+		f.meter.Delivered.Add(1)
 	}
 	return err
 }
 
 // deliverLater holds a request whose first attempt has failed.
-func (c *courier) deliverLater(ctx context.Context, p parcel, route shards.Route, obstacle *undelivered) error {
-	limit := c.MaxHold
+func (f *forwarder) deliverLater(ctx context.Context, out outgoingRequest, route shards.Route, obstacle *undelivered) error {
+	limit := f.MaxHold
 	// The key's next owner may be waiting for the caller: in a merge, or if both shards are flushing.
 	if r := requestOf(ctx); r != nil && r.flushing || route.Merging && nestingOf(ctx) == urgent {
 		limit = min(limit, 2*mergeOverlap)
 	}
 	held, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	for delay, size := firstRetry, p.size(); ; delay = min(2*delay, lastRetry) {
+	for delay, size := firstRetry, out.size(); ; delay = min(2*delay, lastRetry) {
 		err := errCutOff
-		if delay < lastRetry || !c.meter.Lapsed.Load() { // a worker that was only paused is back within the first retries
-			err = c.wait(held, p.key, size, route, delay)
+		if delay < lastRetry || !f.meter.Lapsed.Load() { // a worker that was only paused is back within the first retries
+			err = f.wait(held, out.key, size, route, delay)
 		}
 		if err != nil {
-			return fmt.Errorf("%w: %w (%w); see weir group get %s", ErrNotExecuted, obstacle.cause, err, c.group)
+			return fmt.Errorf("%w: %w (%w); see weir group get %s", ErrNotExecuted, obstacle.cause, err, f.group)
 		}
-		if p.local != nil && p.local() {
+		if out.local != nil && out.local() {
 			return nil
 		}
-		route, err = c.attempt(ctx, p)
+		route, err = f.attempt(ctx, out)
 		if !errors.As(err, &obstacle) {
 			return err
 		}
@@ -91,16 +91,16 @@ func (c *courier) deliverLater(ctx context.Context, p parcel, route shards.Route
 
 // wait returns when the key's route has changed, or after the delay. The request has a place in the hold only meanwhile, because its next
 // attempt may become a stream that lasts for hours.
-func (c *courier) wait(ctx context.Context, key string, size int, last shards.Route, delay time.Duration) error {
+func (f *forwarder) wait(ctx context.Context, key string, size int, last shards.Route, delay time.Duration) error {
 	ctx, expel := context.WithCancelCause(ctx)
 	defer expel(nil)
-	defer c.hold.leave(c.hold.enter(last.Shard, int64(size), expel))
-	c.meter.Held.Add(1)
-	defer c.meter.Held.Add(-1)
+	defer f.hold.leave(f.hold.enter(last.Shard, int64(size), expel))
+	f.meter.Held.Add(1)
+	defer f.meter.Held.Add(-1)
 	timer := clock.SystemTimers{}.NewTimer(delay)
 	defer timer.Stop()
 	for ctx.Err() == nil {
-		route, changed, _ := c.router.Route(key) // the next attempt gets the error
+		route, changed, _ := f.router.Route(key) // the next attempt gets the error
 		if route != last {
 			break
 		}
@@ -115,8 +115,8 @@ func (c *courier) wait(ctx context.Context, key string, size int, last shards.Ro
 }
 
 // attempt sends the request to the owner that the router knows now.
-func (c *courier) attempt(ctx context.Context, p parcel) (shards.Route, error) {
-	route, _, err := c.router.Route(p.key)
+func (f *forwarder) attempt(ctx context.Context, out outgoingRequest) (shards.Route, error) {
+	route, _, err := f.router.Route(out.key)
 	owner, n := route.Owner, nestingOf(ctx)
 	if n != outermost && route.StoppingAddress != "" {
 		owner.Node, owner.Address, owner.Receipts = "at "+route.StoppingAddress, route.StoppingAddress, true
@@ -128,22 +128,22 @@ func (c *courier) attempt(ctx context.Context, p parcel) (shards.Route, error) {
 		return route, &undelivered{err}
 	case route.Obstacle != "":
 		return route, fmt.Errorf("%w: shard %s has no owner, and none is expected soon (%s); see weir group get %s",
-			ErrNotExecuted, route.Shard, route.Obstacle, c.group)
+			ErrNotExecuted, route.Shard, route.Obstacle, f.group)
 	case owner.Address == "" && owner.Token == 0:
 		return route, &undelivered{errors.New("the key's shard has no owner")}
 	case owner.Address == "":
 		return route, &undelivered{fmt.Errorf("worker %s has no address", owner.Node)}
-	case owner.Address == c.self && (owner.Token == 0 || owner.Node == c.meter.Node()):
+	case owner.Address == f.self && (owner.Token == 0 || owner.Node == f.meter.Node()):
 		return route, &undelivered{fmt.Errorf("this worker has stopped shard %s, and the cluster has not told it of the next owner", owner.Shard)}
 	}
-	to := destination{Owner: owner, key: p.key, ticket: newTicket(c.router.Cluster(), c.group, owner.Shard, p.key, n)}
-	err = p.remote(to) // even to this worker's own address, which may in fact be the owner's
+	to := destination{Owner: owner, key: out.key, ticket: newTicket(f.router.Cluster(), f.group, owner.Shard, out.key, n)}
+	err = out.remote(to) // even to this worker's own address, which may in fact be the owner's
 	failed, again := errors.AsType[*undelivered](err)
-	if again && owner.Address == c.self {
+	if again && owner.Address == f.self {
 		failed.cause = errSameAddress
 	}
 	if (again || errors.Is(err, errNoReceipt)) && ctx.Err() == nil && owner.Token != 0 {
-		c.meter.Peers.Failed(to.peer(), err, !again || errors.Is(failed.cause, errMisdirected))
+		f.meter.Peers.Failed(to.peer(), err, !again || errors.Is(failed.cause, errMisdirected))
 	}
 	if again {
 		err = &undelivered{fmt.Errorf("worker %s did not take the request: %w", owner.Node, failed.cause)}

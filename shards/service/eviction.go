@@ -26,7 +26,7 @@ func (t *keyTable[V]) sweep(ctx context.Context) error {
 	ticker := clock.SystemTimers{}.NewTicker(max(t.MaxIdle/4, time.Millisecond))
 	defer ticker.Stop()
 	// A stop must not interrupt an eviction, which would leave its commit in doubt.
-	evicting := t.tenure.newRequest(context.WithoutCancel(ctx), "", outermost)
+	evicting := t.ownership.newRequest(context.WithoutCancel(ctx), "", outermost)
 	evicting.counted.Store(true) // as a part of the sweep, so that a stopping shard admits its calls
 	defer evicting.finish()
 	for ctx.Err() == nil {
@@ -70,7 +70,7 @@ func (t *keyTable[V]) evict(ctx context.Context, e *keyEntry[V]) error {
 	if !e.loaded.Load() {
 		return nil
 	}
-	if t.tenure.failed.Load() { // perhaps by the call that had the turn
+	if t.ownership.failed.Load() { // perhaps by the call that had the turn
 		return ErrStopping
 	}
 	if t.Evict != nil {
@@ -102,13 +102,13 @@ func (t *keyTable[V]) saveKey(ctx context.Context, key string, f saver[V]) error
 
 // save needs the entry's exclusive turn.
 func (t *keyTable[V]) save(ctx context.Context, e *keyEntry[V], f saver[V]) error {
-	ctx, cancel := context.WithTimeout(ctx, t.tenure.desk.courier.MaxHold)
+	ctx, cancel := context.WithTimeout(ctx, t.ownership.dispatch.forwarder.MaxHold)
 	defer cancel()
-	err := recovering(func() error { return f(ctx, t.tenure.shard, e.key, e.state) })
+	err := recovering(func() error { return f(ctx, t.ownership.shard, e.key, e.state) })
 	if err == nil {
 		e.unsaved.Store(false)
 	}
-	if t.tenure.stopping.Err() == nil { // a stop has its own report
+	if t.ownership.stopping.Err() == nil { // a stop has its own report
 		t.report(err)
 	}
 	return err
@@ -116,9 +116,9 @@ func (t *keyTable[V]) save(ctx context.Context, e *keyEntry[V], f saver[V]) erro
 
 // report makes a stall of failures that go on. Requests still succeed meanwhile, so nothing else would show them.
 func (t *keyTable[V]) report(err error) {
-	shard := t.tenure.state()
+	shard := t.ownership.state()
 	if err != nil {
-		shard.Log().Warn("cannot save a key's state; keeping it", "shard", t.tenure.shard.Name(), "error", err)
+		shard.Log().Warn("cannot save a key's state; keeping it", "shard", t.ownership.shard.Name(), "error", err)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -36,7 +36,7 @@ func (s *Service[T]) UnaryServerInterceptor(keyOf KeyOfCall) grpc.UnaryServerInt
 		}
 		key, keyed := keyOf(ctx, info.FullMethod, message)
 		if !keyed {
-			if t.group == s.courier.group { // another version of the application has a key for this method
+			if t.group == s.forwarder.group { // another version of the application has a key for this method
 				confirm(served)
 			}
 			return next(ctx, message)
@@ -50,15 +50,15 @@ func (s *Service[T]) UnaryServerInterceptor(keyOf KeyOfCall) grpc.UnaryServerInt
 			return failureOf(err)
 		}
 		if routed {
-			if v := s.desk.serveRouted(ctx, key, t, execute); v != served {
+			if v := s.dispatch.serveRouted(ctx, key, t, execute); v != served {
 				confirm(v)
 				return nil, notOwner()
 			}
 			return reply, err
 		}
-		failure := s.desk.serveOrSend(ctx, key, sizeOf(message), execute, func(to destination) error {
+		failure := s.dispatch.serveOrSend(ctx, key, sizeOf(message), execute, func(to destination) error {
 			reply = newMessage(info.FullMethod, protoreflect.MethodDescriptor.Output)
-			return s.courier.relayCall(metadata.NewOutgoingContext(ctx, incoming), to, info.FullMethod, message, reply)
+			return s.forwarder.relayCall(metadata.NewOutgoingContext(ctx, incoming), to, info.FullMethod, message, reply)
 		})
 		if failure != nil {
 			return nil, withCode(failure)
@@ -75,8 +75,8 @@ func (c *Client) UnaryClientInterceptor(keyOf KeyOfCall) grpc.UnaryClientInterce
 		if !keyed {
 			return next(ctx, method, message, reply, cc, o...)
 		}
-		invoke := func(to destination) error { return c.courier.invoke(ctx, to, method, message, reply, o...) }
-		return withCode(c.courier.deliver(ctx, parcel{key: key, size: sizeOf(message), remote: invoke}))
+		invoke := func(to destination) error { return c.forwarder.invoke(ctx, to, method, message, reply, o...) }
+		return withCode(c.forwarder.deliver(ctx, outgoingRequest{key: key, size: sizeOf(message), remote: invoke}))
 	}
 }
 
@@ -118,22 +118,22 @@ func sameAuthority(ctx context.Context) grpc.CallOption {
 }
 
 // invoke makes one attempt at one worker.
-func (c *courier) invoke(ctx context.Context, to destination, method string, message, reply any, options ...grpc.CallOption) error {
-	conn, err := c.grpc.acquire(to.Address, c.connect)
+func (f *forwarder) invoke(ctx context.Context, to destination, method string, message, reply any, options ...grpc.CallOption) error {
+	conn, err := f.grpc.acquire(to.Address, f.connect)
 	if err != nil {
 		return &undelivered{err}
 	}
 	var reached peer.Peer // set once the call has been given to a connection
 	var trailer metadata.MD
-	ctx, attempt := c.supervise(withTicket(ctx, to), to)
+	ctx, attempt := f.supervise(withTicket(ctx, to), to)
 	defer attempt.end()
 	// A call that waited for a dead owner would not notice the next one.
 	options = append(options[:len(options):len(options)], grpc.Peer(&reached), grpc.Trailer(&trailer), grpc.WaitForReady(false))
 	err = conn.Invoke(ctx, method, message, reply, options...)
-	c.grpc.release(conn, reached.Addr == nil)
+	f.grpc.release(conn, reached.Addr == nil)
 	switch {
 	case reached.Addr != nil:
-		return c.checkCall(ctx, to, trailer, err)
+		return f.checkCall(ctx, to, trailer, err)
 	case status.Code(err) == codes.Unavailable, endedBySupervision(ctx) != nil:
 		return &undelivered{err}
 	default:
@@ -142,8 +142,8 @@ func (c *courier) invoke(ctx context.Context, to destination, method string, mes
 }
 
 // checkCall returns the result of a call that was sent, and has ended with that trailer and error.
-func (c *courier) checkCall(ctx context.Context, to destination, trailer metadata.MD, err error) error {
-	v := c.readReceipt(to, trailer.Get(receiptKey))
+func (f *forwarder) checkCall(ctx context.Context, to destination, trailer metadata.MD, err error) error {
+	v := f.readReceipt(to, trailer.Get(receiptKey))
 	switch code := status.Code(err); {
 	case v == served:
 		return err
@@ -151,7 +151,7 @@ func (c *courier) checkCall(ctx context.Context, to destination, trailer metadat
 		return v.refusal(to)
 	case endedBySupervision(ctx) != nil:
 		return brokenConnection(context.Cause(ctx))
-	case code == codes.Canceled, code == codes.DeadlineExceeded, c.callNeedsNoReceipt(code):
+	case code == codes.Canceled, code == codes.DeadlineExceeded, f.callNeedsNoReceipt(code):
 		return err
 	case code == codes.Unavailable:
 		return brokenConnection(errors.New(status.Convert(err).Message()))
@@ -160,16 +160,16 @@ func (c *courier) checkCall(ctx context.Context, to destination, trailer metadat
 	}
 }
 
-// callNeedsNoReceipt is [courier.needsNoReceipt] for gRPC.
-func (c *courier) callNeedsNoReceipt(code codes.Code) bool {
+// callNeedsNoReceipt is [forwarder.needsNoReceipt] for gRPC.
+func (f *forwarder) callNeedsNoReceipt(code codes.Code) bool {
 	rejectsCaller := code == codes.InvalidArgument || code == codes.Unauthenticated || code == codes.PermissionDenied
-	return code == codes.ResourceExhausted || rejectsCaller && c.self == ""
+	return code == codes.ResourceExhausted || rejectsCaller && f.self == ""
 }
 
 // relayCall is invoke for a call that this worker has received. It passes the owner's metadata on.
-func (c *courier) relayCall(ctx context.Context, to destination, method string, message, reply any) error {
+func (f *forwarder) relayCall(ctx context.Context, to destination, method string, message, reply any) error {
 	var header, trailer metadata.MD
-	err := c.invoke(ctx, to, method, message, reply, grpc.Header(&header), grpc.Trailer(&trailer), sameAuthority(ctx))
+	err := f.invoke(ctx, to, method, message, reply, grpc.Header(&header), grpc.Trailer(&trailer), sameAuthority(ctx))
 	if _, again := errors.AsType[*undelivered](err); !again && !errors.Is(err, ErrOutcomeUnknown) {
 		trailer.Delete(receiptKey)
 		_ = grpc.SetHeader(ctx, header) // these fail only if the caller has gone

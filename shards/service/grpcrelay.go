@@ -15,22 +15,22 @@ import (
 )
 
 // relayStream makes one attempt at one worker, and copies the messages in both directions.
-func (c *courier) relayStream(ctx context.Context, to destination, in *inbox) (err error) {
-	conn, err := c.grpc.acquire(to.Address, c.connect)
+func (f *forwarder) relayStream(ctx context.Context, to destination, in *inbox) (err error) {
+	conn, err := f.grpc.acquire(to.Address, f.connect)
 	if err != nil {
 		return &undelivered{err}
 	}
-	ctx, attempt := c.supervise(ctx, to)
+	ctx, attempt := f.supervise(ctx, to)
 	defer attempt.end()
-	attempt.streaming(c.StreamGrace)
+	attempt.streaming(f.StreamGrace)
 	out, err := conn.NewStream(withTicket(ctx, to), &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, in.method, sameAuthority(ctx))
-	defer c.grpc.release(conn, err != nil)
+	defer f.grpc.release(conn, err != nil)
 	if err != nil {
 		return &undelivered{err}
 	}
 	var sending sync.WaitGroup
 	sending.Go(func() { sendAll(ctx, in, out) })
-	err = c.relayResponses(ctx, to, out, in)
+	err = f.relayResponses(ctx, to, out, in)
 	attempt.end()
 	sending.Wait()
 	in.rewind()
@@ -53,14 +53,14 @@ func sendAll(ctx context.Context, in *inbox, out grpc.ClientStream) {
 	}
 }
 
-func (c *courier) relayResponses(ctx context.Context, to destination, out grpc.ClientStream, in *inbox) error {
+func (f *forwarder) relayResponses(ctx context.Context, to destination, out grpc.ClientStream, in *inbox) error {
 	header, _ := out.Header() // RecvMsg returns the error
-	if c.readReceipt(to, header.Get(receiptKey)) != served {
+	if f.readReceipt(to, header.Get(receiptKey)) != served {
 		err := out.RecvMsg(newMessage(in.method, protoreflect.MethodDescriptor.Output))
 		if err == nil {
 			return missingReceipt(to, "a message")
 		}
-		return c.checkCall(ctx, to, out.Trailer(), err)
+		return f.checkCall(ctx, to, out.Trailer(), err)
 	}
 	in.accepted.Store(true)
 	header.Delete(receiptKey)

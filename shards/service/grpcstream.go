@@ -19,10 +19,10 @@ type KeyOfStream func(ctx context.Context, method string, first func() any) (key
 // its shard has begun to stop ends with the code Aborted.
 func (s *Service[T]) StreamServerInterceptor(keyOf KeyOfStream) grpc.StreamServerInterceptor {
 	return func(server any, ss grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) (err error) {
-		in := &inbox{ServerStream: ss, method: info.FullMethod, limit: int(s.courier.MaxBody)}
+		in := &inbox{ServerStream: ss, method: info.FullMethod, limit: int(s.forwarder.MaxBody)}
 		t, routed := parseTicket(metadata.ValueFromIncomingContext(ss.Context(), routedKey))
 		confirm := func() { // in the header, because the sender must not pass on a message before it has the receipt
-			if t.group == s.courier.group {
+			if t.group == s.forwarder.group {
 				_ = ss.SetHeader(metadata.Pairs(receiptKey, t.receipt(served))) // it fails only if the caller has gone
 			}
 		}
@@ -38,16 +38,16 @@ func (s *Service[T]) StreamServerInterceptor(keyOf KeyOfStream) grpc.StreamServe
 			return failureOf(err)
 		}
 		if routed {
-			if v := s.desk.serveRouted(ctx, key, t, execute); v != served {
+			if v := s.dispatch.serveRouted(ctx, key, t, execute); v != served {
 				ss.SetTrailer(metadata.Pairs(receiptKey, t.receipt(v)))
 				return notOwner()
 			}
 			return err
 		}
 		relay := func(to destination) error {
-			return s.courier.relayStream(metadata.NewOutgoingContext(ctx, incoming), to, in)
+			return s.forwarder.relayStream(metadata.NewOutgoingContext(ctx, incoming), to, in)
 		}
-		if failure := s.desk.serveOrSend(ctx, key, func() int { return in.size }, execute, relay); failure != nil {
+		if failure := s.dispatch.serveOrSend(ctx, key, func() int { return in.size }, execute, relay); failure != nil {
 			return withCode(failure)
 		}
 		return err
@@ -57,7 +57,7 @@ func (s *Service[T]) StreamServerInterceptor(keyOf KeyOfStream) grpc.StreamServe
 // executeStream runs the handler on a goroutine of its own. Only returning from the interceptor interrupts a blocked Recv or Send.
 func executeStream(r *request, handler func() error) error {
 	cut, returned := make(chan struct{}), make(chan struct{})
-	defer r.openStream(r.tenure.desk.courier.StreamGrace, func() { close(cut) }).end()
+	defer r.openStream(r.ownership.dispatch.forwarder.StreamGrace, func() { close(cut) }).end()
 	var err error
 	var panicked any
 	go func() {
@@ -65,7 +65,7 @@ func executeStream(r *request, handler func() error) error {
 		defer func() {
 			panicked = recover()
 			if panicked != nil {
-				r.tenure.state().Log().Error("the handler of a stream has panicked", "panic", panicked, "stack", string(debug.Stack()))
+				r.ownership.state().Log().Error("the handler of a stream has panicked", "panic", panicked, "stack", string(debug.Stack()))
 			}
 		}()
 		err = handler()
@@ -76,7 +76,7 @@ func executeStream(r *request, handler func() error) error {
 		if panicked != nil {
 			panic(panicked) // for an outer interceptor that recovers
 		}
-		if !r.interrupted() && !r.tenure.hasCaused(err) {
+		if !r.interrupted() && !r.ownership.hasCaused(err) {
 			return err
 		}
 	}
@@ -85,9 +85,9 @@ func executeStream(r *request, handler func() error) error {
 
 // hasCaused reports whether a handler has returned because of the shard's stop. A stop cancels the contexts from [Keyed.Watch], and
 // clients do not retry the code Canceled.
-func (t *tenure) hasCaused(err error) bool {
+func (o *ownership) hasCaused(err error) bool {
 	canceled := errors.Is(err, context.Canceled) || status.Code(err) == codes.Canceled
-	return errors.Is(err, ErrStopping) || canceled && t.stopping.Err() != nil
+	return errors.Is(err, ErrStopping) || canceled && o.stopping.Err() != nil
 }
 
 // ownedStream is what the handler at the owner gets.
@@ -107,7 +107,7 @@ func (s *ownedStream) SendMsg(m any) error {
 // RecvMsg gives the handler no message after the shard has moved on, because the state that it would change is obsolete.
 func (s *ownedStream) RecvMsg(m any) error {
 	err := s.inbox.RecvMsg(m)
-	s.request.tenure.shard.AddLoad(1)
+	s.request.ownership.shard.AddLoad(1)
 	if !s.request.counted.Load() {
 		return codedError{ErrStopping, codes.Aborted}
 	}

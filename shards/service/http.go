@@ -31,7 +31,7 @@ func (s *Service[T]) HTTP(key func(*http.Request) string, next http.Handler) htt
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		t, routed := parseTicket(receivedHeader(r)[routedHeader])
 		// The body is read first, so that a slow sender cannot delay a move.
-		body, err := s.courier.readBody(r)
+		body, err := s.forwarder.readBody(r)
 		if err != nil {
 			writeFailure(withReceipt(w, r, t, served), err)
 			return
@@ -41,14 +41,14 @@ func (s *Service[T]) HTTP(key func(*http.Request) string, next http.Handler) htt
 			return executeHTTP(admitted, next, withReceipt(w, r, t, served), r, body)
 		}
 		if routed {
-			if v := s.desk.serveRouted(r.Context(), k, t, execute); v != served {
+			if v := s.dispatch.serveRouted(r.Context(), k, t, execute); v != served {
 				w.Header().Set(misdirectedHeader, "1")
 				http.Error(withReceipt(w, r, t, v), "this worker does not own the key", http.StatusMisdirectedRequest)
 			}
 			return
 		}
-		relay := func(to destination) error { return s.courier.relay(w, r, body, to) }
-		if err := s.desk.serveOrSend(r.Context(), k, body.size, execute, relay); err != nil {
+		relay := func(to destination) error { return s.forwarder.relay(w, r, body, to) }
+		if err := s.dispatch.serveOrSend(r.Context(), k, body.size, execute, relay); err != nil {
 			writeFailure(w, err)
 		}
 	})
@@ -58,7 +58,7 @@ func (s *Service[T]) HTTP(key func(*http.Request) string, next http.Handler) htt
 // match [ErrNotExecuted] or [ErrOutcomeUnknown].
 func (c *Client) Transport(key func(*http.Request) string) http.RoundTripper {
 	return roundTripper(func(r *http.Request) (response *http.Response, _ error) {
-		body, err := c.courier.readBody(r)
+		body, err := c.forwarder.readBody(r)
 		if err != nil {
 			return nil, err
 		}
@@ -68,8 +68,8 @@ func (c *Client) Transport(key func(*http.Request) string) http.RoundTripper {
 			}
 		}
 		send := func(to destination) (err error) {
-			ctx, attempt := c.courier.supervise(r.Context(), to)
-			response, err = c.courier.send(r.Clone(ctx), body, to, attempt) //nolint:bodyclose // the caller closes it
+			ctx, attempt := c.forwarder.supervise(r.Context(), to)
+			response, err = c.forwarder.send(r.Clone(ctx), body, to, attempt) //nolint:bodyclose // the caller closes it
 			if err != nil {
 				attempt.end()
 				return err
@@ -78,7 +78,7 @@ func (c *Client) Transport(key func(*http.Request) string) http.RoundTripper {
 			response.Body = supervisedBody(ctx, response.Body, attempt)
 			return nil
 		}
-		err = c.courier.deliver(r.Context(), parcel{key: key(withBody(r.Context(), r, body.forKey())), size: body.size, remote: send})
+		err = c.forwarder.deliver(r.Context(), outgoingRequest{key: key(withBody(r.Context(), r, body.forKey())), size: body.size, remote: send})
 		if err != nil {
 			closeBody()
 		}
@@ -90,10 +90,10 @@ type roundTripper func(*http.Request) (*http.Response, error)
 
 func (f roundTripper) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
 
-func (c *courier) newTransport() *http.Transport {
+func (f *forwarder) newTransport() *http.Transport {
 	return &http.Transport{
-		DialContext:     func(ctx context.Context, _, address string) (net.Conn, error) { return c.dial(ctx, address) },
-		TLSClientConfig: c.PeerTLS.Clone(), TLSHandshakeTimeout: handshakeTimeout, ExpectContinueTimeout: handshakeTimeout, DisableCompression: true,
+		DialContext:     func(ctx context.Context, _, address string) (net.Conn, error) { return f.dial(ctx, address) },
+		TLSClientConfig: f.PeerTLS.Clone(), TLSHandshakeTimeout: handshakeTimeout, ExpectContinueTimeout: handshakeTimeout, DisableCompression: true,
 		// A request that meets the owner's closing of an idle connection has an unknown outcome, so this side closes first.
 		MaxIdleConnsPerHost: 64, IdleConnTimeout: 4 * time.Second,
 	}

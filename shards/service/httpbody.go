@@ -56,7 +56,7 @@ type readerFunc func([]byte) (int, error)
 func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
 // readBody reads a body of up to MaxBody, and closes it. It leaves a larger one open, to be streamed.
-func (c *courier) readBody(r *http.Request) (body payload, err error) {
+func (f *forwarder) readBody(r *http.Request) (body payload, err error) {
 	if r.Body == nil || r.Body == http.NoBody {
 		return payload{}, nil
 	}
@@ -66,17 +66,17 @@ func (c *courier) readBody(r *http.Request) (body payload, err error) {
 		}
 	}()
 	var head []byte
-	limit := max(c.MaxBody, c.MaxStreamedBody)
-	if r.ContentLength <= c.MaxBody && receivedHeader(r)[streamedHeader] == nil {
-		head, err = io.ReadAll(io.LimitReader(r.Body, max(c.MaxBody, c.MaxBody+1)))
+	limit := max(f.MaxBody, f.MaxStreamedBody)
+	if r.ContentLength <= f.MaxBody && receivedHeader(r)[streamedHeader] == nil {
+		head, err = io.ReadAll(io.LimitReader(r.Body, max(f.MaxBody, f.MaxBody+1)))
 		if err != nil {
 			return payload{}, fmt.Errorf("%w: %w: %w", ErrNotExecuted, errBody, err)
 		}
-		if int64(len(head)) <= c.MaxBody {
+		if int64(len(head)) <= f.MaxBody {
 			return inMemory(head), nil
 		}
 	}
-	if limit == c.MaxBody || r.ContentLength > limit {
+	if limit == f.MaxBody || r.ContentLength > limit {
 		return payload{}, fmt.Errorf("%w: %w; the service accepts %d bytes (MaxStreamedBody)", ErrNotExecuted, &http.MaxBytesError{Limit: limit}, limit)
 	}
 	body = payload{head: head, tail: http.MaxBytesReader(nil, r.Body, limit-int64(len(head))), length: r.ContentLength}
@@ -86,34 +86,34 @@ func (c *courier) readBody(r *http.Request) (body payload, err error) {
 	return body, nil
 }
 
-// loan lends the tail of a body to one attempt. The transport reads on a goroutine of its own, even after the attempt has ended.
-type loan struct {
+// sharedTail lets one attempt read the tail of a body. The transport reads on a goroutine of its own, even after the attempt has ended.
+type sharedTail struct {
 	tail io.Reader
-	// decided is used by the first read, or by recall.
+	// decided is used by the first read, or by revoke.
 	decided sync.Once
 	used    bool
 	failure atomic.Pointer[error]
 }
 
-func (l *loan) Read(p []byte) (int, error) {
-	l.decided.Do(func() { l.used = true })
-	if !l.used {
+func (t *sharedTail) Read(p []byte) (int, error) {
+	t.decided.Do(func() { t.used = true })
+	if !t.used {
 		return 0, errBodyStreamed
 	}
-	n, err := l.tail.Read(p)
+	n, err := t.tail.Read(p)
 	if err != nil && !errors.Is(err, io.EOF) {
-		l.failure.Store(&err)
+		t.failure.Store(&err)
 	}
 	return n, err
 }
 
-// recall returns the result of an attempt, which can be repeated only if the tail is unread.
-func (l *loan) recall(result error) error {
-	l.decided.Do(func() {})
-	if failure := l.failure.Load(); failure != nil {
+// revoke returns the result of an attempt, which can be repeated only if the tail is unread.
+func (t *sharedTail) revoke(result error) error {
+	t.decided.Do(func() {})
+	if failure := t.failure.Load(); failure != nil {
 		return fmt.Errorf("%w: the owner has received a part of the body: %w", ErrOutcomeUnknown, *failure)
 	}
-	if failed, again := errors.AsType[*undelivered](result); again && l.used {
+	if failed, again := errors.AsType[*undelivered](result); again && t.used {
 		return fmt.Errorf("%w: the owner has changed, and the body is too large to be sent again: %w", ErrNotExecuted, failed.cause)
 	}
 	return result

@@ -14,29 +14,29 @@ import (
 )
 
 // send makes one attempt at one worker. It changes the URL and the header of r.
-func (c *courier) send(r *http.Request, body payload, to destination, attempt *supervision) (*http.Response, error) {
-	var lent loan
+func (f *forwarder) send(r *http.Request, body payload, to destination, attempt *supervision) (*http.Response, error) {
+	var shared sharedTail
 	if body.tail != nil {
-		lent.tail, body.tail = body.tail, &lent
-		attempt.streaming(c.downloadGrace)
+		shared.tail, body.tail = body.tail, &shared
+		attempt.streaming(f.downloadGrace)
 	}
 	if asksForStream(r) {
-		attempt.streaming(c.StreamGrace)
+		attempt.streaming(f.StreamGrace)
 	}
-	response, err := c.exchange(r, body, to)
+	response, err := f.exchange(r, body, to)
 	if err != nil {
-		return nil, lent.recall(err)
+		return nil, shared.revoke(err)
 	}
-	attempt.streaming(c.graceOf(response.StatusCode == http.StatusSwitchingProtocols || strings.HasPrefix(response.Header.Get("Content-Type"), eventStream)))
+	attempt.streaming(f.graceOf(response.StatusCode == http.StatusSwitchingProtocols || strings.HasPrefix(response.Header.Get("Content-Type"), eventStream)))
 	return response, nil
 }
 
-func (c *courier) exchange(r *http.Request, body payload, to destination) (*http.Response, error) {
+func (f *forwarder) exchange(r *http.Request, body payload, to destination) (*http.Response, error) {
 	var connected atomic.Bool
 	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
 	out := withBody(httptrace.WithClientTrace(r.Context(), trace), r, body)
 	out.URL.Scheme, out.URL.Host = "http", to.Address
-	if c.PeerTLS != nil {
+	if f.PeerTLS != nil {
 		out.URL.Scheme = "https"
 	}
 	delete(out.Header, "Expect") // the client has sent its body already, or sends it once that is read
@@ -48,14 +48,14 @@ func (c *courier) exchange(r *http.Request, body payload, to destination) (*http
 		out.TransferEncoding = []string{"identity"}
 	}
 	out.Header[routedHeader] = to.ticket.values()
-	response, err := c.http.RoundTrip(out)
+	response, err := f.http.RoundTrip(out)
 	switch {
 	case err != nil && !connected.Load():
 		return nil, &undelivered{err}
 	case err != nil:
 		return nil, brokenConnection(err)
 	}
-	if err := c.checkResponse(response, to); err != nil {
+	if err := f.checkResponse(response, to); err != nil {
 		_ = response.Body.Close()
 		return nil, err
 	}
@@ -63,8 +63,8 @@ func (c *courier) exchange(r *http.Request, body payload, to destination) (*http
 }
 
 // checkResponse returns nil if the caller may be given the response. It removes the receipt.
-func (c *courier) checkResponse(response *http.Response, to destination) error {
-	v := c.readReceipt(to, response.Header[receiptHeader])
+func (f *forwarder) checkResponse(response *http.Response, to destination) error {
+	v := f.readReceipt(to, response.Header[receiptHeader])
 	response.Header.Del(receiptHeader)
 	if v == noReceipt && response.StatusCode == http.StatusMisdirectedRequest && response.Header.Get(misdirectedHeader) != "" {
 		v = misdirected // from release 0.4.0
@@ -75,9 +75,9 @@ func (c *courier) checkResponse(response *http.Response, to destination) error {
 	case v != noReceipt:
 		_, _ = io.CopyN(io.Discard, response.Body, 1024) // so that the connection can be used again
 		return v.refusal(to)
-	case !c.receipts.required(to):
+	case !f.receipts.required(to):
 		return nil
-	case c.needsNoReceipt(response.StatusCode):
+	case f.needsNoReceipt(response.StatusCode):
 		response.Header.Set(OutcomeHeader, "unknown")
 		return nil
 	default:
@@ -88,31 +88,31 @@ func (c *courier) checkResponse(response *http.Response, to destination) error {
 // needsNoReceipt reports whether a status is one with which outer middleware fails a request: after a panic or a timeout, at a rate limit,
 // or for its credentials. Such a status claims nothing about the key, and the caller has to see it. A request that a worker forwards has
 // been validated there already, so a rejection of its content or credentials points to a wrong setup.
-func (c *courier) needsNoReceipt(status int) bool {
+func (f *forwarder) needsNoReceipt(status int) bool {
 	switch status {
 	case http.StatusTooManyRequests, http.StatusInternalServerError, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
 		return true
 	case http.StatusBadRequest, http.StatusUnauthorized, http.StatusForbidden:
-		return c.self == ""
+		return f.self == ""
 	default:
 		return false
 	}
 }
 
 // relay makes one attempt at one worker, and copies its response. After an error it has written nothing.
-func (c *courier) relay(w http.ResponseWriter, r *http.Request, body payload, to destination) error {
+func (f *forwarder) relay(w http.ResponseWriter, r *http.Request, body payload, to destination) error {
 	original, body, err := asReceived(r, body)
 	if err != nil {
 		return err
 	}
-	ctx, attempt := c.supervise(r.Context(), to)
+	ctx, attempt := f.supervise(r.Context(), to)
 	defer attempt.end()
 	if body.tail != nil {
 		attempt.interruptWith(func() { interruptReads(w) })
 	}
 	outer := w.Header().Clone()
 	proxy := httputil.ReverseProxy{
-		BufferPool: &c.buffers,
+		BufferPool: &f.buffers,
 		Rewrite: func(p *httputil.ProxyRequest) {
 			// The owner should see what it would have seen without this hop.
 			p.Out.URL.RawQuery = p.In.URL.RawQuery
@@ -125,8 +125,8 @@ func (c *courier) relay(w http.ResponseWriter, r *http.Request, body payload, to
 				p.Out.Header.Del("Accept-Encoding")
 			}
 		},
-		Transport: roundTripper(func(out *http.Request) (*http.Response, error) { return c.send(out, body, to, attempt) }),
-		ErrorLog:  c.quiet,
+		Transport: roundTripper(func(out *http.Request) (*http.Response, error) { return f.send(out, body, to, attempt) }),
+		ErrorLog:  f.quiet,
 		ModifyResponse: func(response *http.Response) error {
 			attempt.interruptWith(func() { _ = interruptWrites(w) })
 			clear(w.Header())

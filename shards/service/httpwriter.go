@@ -19,7 +19,7 @@ func executeHTTP(r *request, next http.Handler, w http.ResponseWriter, received 
 	out := &responseWriter{ResponseWriter: w, request: r}
 	defer func() { out.stream.end() }()
 	if body.tail != nil {
-		upload := r.openStream(r.tenure.desk.courier.StreamGrace, func() { interruptReads(w) })
+		upload := r.openStream(r.ownership.dispatch.forwarder.StreamGrace, func() { interruptReads(w) })
 		defer upload.end()
 		body.tail = &uploadReader{Reader: body.tail, stream: upload}
 	}
@@ -105,7 +105,7 @@ func (w *responseWriter) beginStream(endless bool) {
 	}
 	previous := w.stream
 	w.endless = endless
-	w.stream = w.request.openStream(w.request.tenure.desk.courier.graceOf(endless), func() { _ = interruptWrites(w.ResponseWriter) })
+	w.stream = w.request.openStream(w.request.ownership.dispatch.forwarder.graceOf(endless), func() { _ = interruptWrites(w.ResponseWriter) })
 	previous.end()
 }
 
@@ -136,7 +136,7 @@ func (w *responseWriter) WriteString(s string) (int, error) {
 
 // ReadFrom exists because some wrappers keep Hijack only for a writer that has it.
 func (w *responseWriter) ReadFrom(r io.Reader) (int64, error) {
-	buffers := &w.request.tenure.desk.courier.buffers
+	buffers := &w.request.ownership.dispatch.forwarder.buffers
 	buffer := buffers.Get()
 	defer buffers.Put(buffer)
 	return io.CopyBuffer(struct{ io.Writer }{w}, r, buffer)
@@ -179,7 +179,7 @@ func (w *responseWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 		return nil, nil, err
 	}
 	tracked := &hijackedConn{Conn: conn}
-	tracked.stream = w.request.openStream(w.request.tenure.desk.courier.StreamGrace, func() {
+	tracked.stream = w.request.openStream(w.request.ownership.dispatch.forwarder.StreamGrace, func() {
 		go func() { _ = tracked.Close() }() // it ends the stream, whose lock is held here
 	})
 	w.hijacked = true

@@ -23,7 +23,7 @@ func nestingOf(ctx context.Context) nesting {
 	switch r := requestOf(ctx); {
 	case r == nil || !r.isAwaited():
 		return outermost
-	case r.nesting == urgent || r.tenure.stopping.Err() != nil:
+	case r.nesting == urgent || r.ownership.stopping.Err() != nil:
 		return urgent
 	default:
 		return nested

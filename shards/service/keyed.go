@@ -58,7 +58,7 @@ func (k *Keyed[V]) Unsaved(ctx context.Context) (keys []string) {
 	if r == nil {
 		panic(errNoShard)
 	}
-	for _, e := range k.tableOf(r.tenure).loadedEntries() {
+	for _, e := range k.tableOf(r.ownership).loadedEntries() {
 		if e.unsaved.Load() {
 			keys = append(keys, e.key)
 		}
@@ -76,7 +76,7 @@ func (k *Keyed[V]) Save(ctx context.Context, key string, f func(ctx context.Cont
 	if r == nil {
 		return errNoShard
 	}
-	return r.tenure.do(ctx, func(ctx context.Context) error { return k.tableOf(r.tenure).saveKey(ctx, key, f) })
+	return r.ownership.do(ctx, func(ctx context.Context) error { return k.tableOf(r.ownership).saveKey(ctx, key, f) })
 }
 
 // Watch returns the key's state for a stream or a [LongPoll], and keeps it in memory until ctx ends. It takes no turn, so with Serial, use the state only
@@ -105,11 +105,11 @@ func (k *Keyed[V]) use(ctx context.Context, key string, f func(context.Context, 
 	switch {
 	case r == nil || k.Load == nil:
 		return errNoShard
-	case key != r.key && r.tenure.shard.Count() > 0 && !r.tenure.shard.Keys().Contains(key):
-		return fmt.Errorf("the key %q does not belong to shard %s; pass the request's key, or call the other key through a Client", key, r.tenure.shard.Name())
+	case key != r.key && r.ownership.shard.Count() > 0 && !r.ownership.shard.Keys().Contains(key):
+		return fmt.Errorf("the key %q does not belong to shard %s; pass the request's key, or call the other key through a Client", key, r.ownership.shard.Name())
 	}
-	return r.tenure.do(ctx, func(ctx context.Context) error {
-		table := k.tableOf(r.tenure)
+	return r.ownership.do(ctx, func(ctx context.Context) error {
+		table := k.tableOf(r.ownership)
 		e := table.pin(key)
 		defer table.unpin(e)
 		weight, err := table.enter(ctx, e)
@@ -118,7 +118,7 @@ func (k *Keyed[V]) use(ctx context.Context, key string, f func(context.Context, 
 		}
 		defer e.turns.Release(weight)
 		if k.Serial {
-			defer r.tenure.watchTurn()()
+			defer r.ownership.watchTurn()()
 		}
 		err = ErrReload // unless f returns
 		defer func() {
@@ -131,17 +131,17 @@ func (k *Keyed[V]) use(ctx context.Context, key string, f func(context.Context, 
 	})
 }
 
-func (k *Keyed[V]) tableOf(t *tenure) *keyTable[V] {
-	value, found := t.tables.Load(k)
+func (k *Keyed[V]) tableOf(o *ownership) *keyTable[V] {
+	value, found := o.tables.Load(k)
 	if !found {
-		fresh := &keyTable[V]{Keyed: *k, tenure: t, entries: map[string]*keyEntry[V]{}, crowded: make(chan struct{}, 1)}
+		fresh := &keyTable[V]{Keyed: *k, ownership: o, entries: map[string]*keyEntry[V]{}, crowded: make(chan struct{}, 1)}
 		fresh.MaxIdle, fresh.MaxKeys = cmp.Or(k.MaxIdle, 5*time.Minute), cmp.Or(k.MaxKeys, 10_000)
-		value, found = t.tables.LoadOrStore(k, fresh)
+		value, found = o.tables.LoadOrStore(k, fresh)
 	}
 	table, _ := value.(*keyTable[V])
 	if !found {
-		t.saves.CompareAndSwap(false, k.Evict != nil)
-		t.background(table.sweep)
+		o.saves.CompareAndSwap(false, k.Evict != nil)
+		o.background(table.sweep)
 	}
 	return table
 }

@@ -13,11 +13,11 @@ import (
 	"golang.org/x/sync/semaphore"
 )
 
-// keyTable holds the states of one [Keyed] in one tenure. eviction.go saves and drops them.
+// keyTable holds the states of one [Keyed] in one ownership. eviction.go saves and drops them.
 type keyTable[V any] struct {
 	Keyed[V]
 
-	tenure  *tenure
+	ownership  *ownership
 	crowded chan struct{} // signalled when there are more than MaxKeys entries
 
 	mu      sync.Mutex
@@ -85,7 +85,7 @@ func (t *keyTable[V]) unpin(e *keyEntry[V]) {
 	}
 }
 
-func (t *keyTable[V]) now() time.Duration { return t.tenure.state().Worker().Node.Elapsed() }
+func (t *keyTable[V]) now() time.Duration { return t.ownership.state().Worker().Node.Elapsed() }
 
 // enter waits for a turn with a loaded state, and returns the weight to release. A load is exclusive, so that no call which still has a
 // dropped state can write behind it.
@@ -106,11 +106,11 @@ func (t *keyTable[V]) enter(ctx context.Context, e *keyEntry[V]) (kept int64, er
 	}
 	defer func() { e.turns.Release(exclusive - kept) }()
 	if !e.loaded.Load() {
-		e.state, err = t.Load(ctx, t.tenure.shard, e.key)
+		e.state, err = t.Load(ctx, t.ownership.shard, e.key)
 		if err != nil {
 			return 0, fmt.Errorf("load the key's state: %w", err)
 		}
-		e.current, e.outdate = context.WithCancel(t.tenure.stopping) //nolint:gosec // drop calls it
+		e.current, e.outdate = context.WithCancel(t.ownership.stopping) //nolint:gosec // drop calls it
 		e.loaded.Store(true)
 	}
 	if t.Serial {
@@ -121,13 +121,13 @@ func (t *keyTable[V]) enter(ctx context.Context, e *keyEntry[V]) (kept int64, er
 
 func (t *keyTable[V]) acquire(ctx context.Context, turns *semaphore.Weighted, weight int64) error {
 	if !turns.TryAcquire(weight) {
-		ctx, cancel := context.WithTimeout(ctx, t.tenure.desk.courier.MaxHold)
+		ctx, cancel := context.WithTimeout(ctx, t.ownership.dispatch.forwarder.MaxHold)
 		defer cancel()
 		if err := turns.Acquire(ctx, weight); err != nil {
 			return fmt.Errorf("%w: the key is busy with earlier calls, or waits for this one: %w", ErrNotExecuted, err)
 		}
 	}
-	if t.tenure.failed.Load() { // perhaps by the call that had the turn
+	if t.ownership.failed.Load() { // perhaps by the call that had the turn
 		turns.Release(weight)
 		return ErrStopping
 	}

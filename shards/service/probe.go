@@ -26,16 +26,16 @@ const (
 
 var errSameAddress = errors.New("both workers announce that address")
 
-func (c *courier) probePeers() {
+func (f *forwarder) probePeers() {
 	var known map[traffic.Peer]uint64
-	for round := 1; clock.Sleep(c.retired, clock.SystemTimers{}, probeEvery) == nil; round++ {
-		self, neighborDue := c.meter.Node(), round%neighborEvery == 0
-		if self == "" || !neighborDue && !c.meter.Peers.Any() {
+	for round := 1; clock.Sleep(f.retired, clock.SystemTimers{}, probeEvery) == nil; round++ {
+		self, neighborDue := f.meter.Node(), round%neighborEvery == 0
+		if self == "" || !neighborDue && !f.meter.Peers.Any() {
 			continue
 		}
-		known = c.followOwners(self, known)
+		known = f.followOwners(self, known)
 		owners := slices.SortedFunc(maps.Keys(known), func(a, b traffic.Peer) int { return cmp.Compare(a.Node, b.Node) })
-		peers := c.meter.Peers.ToProbe(owners)
+		peers := f.meter.Peers.ToProbe(owners)
 		// The workers form a ring by name, so each is probed by another.
 		next := max(0, slices.IndexFunc(owners, func(p traffic.Peer) bool { return p.Node > self }))
 		if neighborDue && len(owners) > 0 && !slices.Contains(peers, owners[next]) {
@@ -44,10 +44,10 @@ func (c *courier) probePeers() {
 		var probes sync.WaitGroup
 		for _, peer := range peers {
 			probes.Go(func() {
-				if err := c.probe(peer.Address); err != nil {
-					c.meter.Peers.Failed(peer, err, false)
+				if err := f.probe(peer.Address); err != nil {
+					f.meter.Peers.Failed(peer, err, false)
 				} else {
-					c.meter.Peers.Connected(peer)
+					f.meter.Peers.Connected(peer)
 				}
 			})
 		}
@@ -56,45 +56,45 @@ func (c *courier) probePeers() {
 }
 
 // followOwners returns the other workers that have shards, each with the sum of its tokens, and notes those whose shards have changed.
-func (c *courier) followOwners(self string, before map[traffic.Peer]uint64) map[traffic.Peer]uint64 {
+func (f *forwarder) followOwners(self string, before map[traffic.Peer]uint64) map[traffic.Peer]uint64 {
 	now := map[traffic.Peer]uint64{}
-	for _, route := range c.router.Routes() {
+	for _, route := range f.router.Routes() {
 		if route.Address != "" && route.Node != self {
 			now[traffic.Peer{Node: route.Node, Address: route.Address}] += route.Token
 		}
 	}
 	for peer, tokens := range before {
 		if now[peer] != tokens {
-			c.meter.Peers.Rerouted(peer)
+			f.meter.Peers.Rerouted(peer)
 		}
 	}
 	return now
 }
 
 // probe sends no request, because it knows neither the server's protocol nor its routes.
-func (c *courier) probe(address string) error {
-	if address == c.self {
+func (f *forwarder) probe(address string) error {
+	if address == f.self {
 		return errSameAddress
 	}
-	ctx, cancel := context.WithTimeout(c.retired, handshakeTimeout)
+	ctx, cancel := context.WithTimeout(f.retired, handshakeTimeout)
 	defer cancel()
 	target := url.URL{Host: address}
 	switch {
 	case target.Port() != "":
-	case c.PeerTLS == nil:
+	case f.PeerTLS == nil:
 		address += ":80"
 	default:
 		address += ":443"
 	}
-	conn, err := c.dial(ctx, address)
+	conn, err := f.dial(ctx, address)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = conn.Close() }()
-	if c.PeerTLS == nil {
+	if f.PeerTLS == nil {
 		return nil
 	}
-	config := c.PeerTLS.Clone()
+	config := f.PeerTLS.Clone()
 	config.ServerName = cmp.Or(config.ServerName, target.Hostname())
 	return tls.Client(conn, config).HandshakeContext(ctx)
 }

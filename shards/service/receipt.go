@@ -121,10 +121,10 @@ func brokenConnection(cause error) error {
 	return fmt.Errorf("%w: the owner may have executed the request, which has ended %w: %w", ErrOutcomeUnknown, errNoReceipt, cause)
 }
 
-func (c *courier) readReceipt(to destination, values []string) verdict {
-	v := c.receipts.read(to, values)
-	if v == served || v == noReceipt && !c.receipts.required(to) {
-		c.meter.Peers.Delivered(to.peer())
+func (f *forwarder) readReceipt(to destination, values []string) verdict {
+	v := f.receipts.read(to, values)
+	if v == served || v == noReceipt && !f.receipts.required(to) {
+		f.meter.Peers.Delivered(to.peer())
 	}
 	return v
 }

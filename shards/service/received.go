@@ -18,7 +18,7 @@ import (
 // header, decompresses the body or parses a multipart form.
 func (s *Service[T]) KeepRequests(server http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		kept := &keptRequest{request: r.Clone(r.Context()), body: keptBody{ReadCloser: http.NoBody, limit: s.courier.MaxBody}}
+		kept := &keptRequest{request: r.Clone(r.Context()), body: keptBody{ReadCloser: http.NoBody, limit: s.forwarder.MaxBody}}
 		r = r.WithContext(context.WithValue(r.Context(), keptKey{}, kept))
 		if r.Body != nil && r.Body != http.NoBody {
 			kept.body.ReadCloser = r.Body

@@ -11,7 +11,7 @@ import (
 type request struct {
 	requestContext
 
-	tenure  *tenure
+	ownership  *ownership
 	key     string
 	nesting nesting
 	// late means that it was admitted while the shard was stopping. flushing marks the context of Config.Flush.
@@ -28,8 +28,8 @@ type request struct {
 	recorded atomic.Bool
 }
 
-func (t *tenure) newRequest(parent context.Context, key string, n nesting) *request {
-	return &request{requestContext: requestContext{parent: parent, shard: t.patience}, tenure: t, key: key, nesting: n}
+func (o *ownership) newRequest(parent context.Context, key string, n nesting) *request {
+	return &request{requestContext: requestContext{parent: parent, shard: o.patience}, ownership: o, key: key, nesting: n}
 }
 
 func requestOf(ctx context.Context) *request {
@@ -41,8 +41,8 @@ func (r *request) Value(key any) any {
 	switch key {
 	case worker.RequestKey{}:
 		return r
-	case r.tenure.desk:
-		return r.tenure.owned
+	case r.ownership.dispatch:
+		return r.ownership.owned
 	default:
 		return r.requestContext.Value(key)
 	}
@@ -59,8 +59,8 @@ func (r *request) release() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.counted.Swap(false) {
-		r.tenure.requests.lasting.Add(-min(r.streams.Load(), 1))
-		r.tenure.requests.end(r.late)
+		r.ownership.requests.lasting.Add(-min(r.streams.Load(), 1))
+		r.ownership.requests.end(r.late)
 	}
 }
 
@@ -70,12 +70,12 @@ func (r *request) addStreams(n int64) {
 	defer r.mu.Unlock()
 	open := r.streams.Add(n)
 	if r.counted.Load() {
-		r.tenure.requests.lasting.Add(min(open, 1) - min(open-n, 1))
+		r.ownership.requests.lasting.Add(min(open, 1) - min(open-n, 1))
 	}
 }
 
 func (r *request) end() {
-	r.tenure.shard.AddLoad(1)
+	r.ownership.shard.AddLoad(1)
 	r.finish()
 	r.release()
 }
@@ -86,20 +86,20 @@ func (r *request) record(failure string) {
 	if r.recorded.Swap(true) {
 		return
 	}
-	t := r.tenure
-	meter, abandoned := &t.desk.courier.meter, r.Err() != nil
+	o := r.ownership
+	meter, abandoned := &o.dispatch.forwarder.meter, r.Err() != nil
 	switch {
-	case abandoned && t.state().IsStalled():
-		t.results.abandoned.Add(1)
-		meter.Fail(t.shard.Name(), r.key, "no response before the caller gave up")
+	case abandoned && o.state().IsStalled():
+		o.results.abandoned.Add(1)
+		meter.Fail(o.shard.Name(), r.key, "no response before the caller gave up")
 	case abandoned:
-		t.results.abandoned.Add(1)
+		o.results.abandoned.Add(1)
 		meter.Canceled.Add(1)
 	case failure != "":
-		t.results.failed.Add(1)
-		meter.Fail(t.shard.Name(), r.key, failure)
+		o.results.failed.Add(1)
+		meter.Fail(o.shard.Name(), r.key, failure)
 	default:
-		t.results.succeeded.Add(1)
+		o.results.succeeded.Add(1)
 		meter.Succeeded.Add(1)
 	}
 }

@@ -43,8 +43,8 @@ func NoCatchUp[T any](context.Context, *shards.Shard, T) error { return nil }
 // Service is a worker that serves requests. It is safe for concurrent use.
 type Service[T any] struct {
 	config  Config[T]
-	courier *courier
-	desk    *desk
+	forwarder *forwarder
+	dispatch    *dispatch
 	// unflushed is the latest failure of a flush, and failedFlushes their number.
 	unflushed     atomic.Pointer[worker.FlushError]
 	failedFlushes atomic.Int64
@@ -55,15 +55,15 @@ func New[T any](config Config[T]) (*Service[T], error) {
 	if err := checkAddress(config.Worker.Address, config.DialPeer != nil); err != nil {
 		return nil, err
 	}
-	c, err := newCourier(config.Worker, config.Options)
+	f, err := newForwarder(config.Worker, config.Options)
 	if err != nil {
 		return nil, err
 	}
-	c.self = config.Worker.Address
-	c.probing.Go(c.probePeers)
-	s := &Service[T]{config: config, courier: c, desk: &desk{courier: c}}
+	f.self = config.Worker.Address
+	f.probing.Go(f.probePeers)
+	s := &Service[T]{config: config, forwarder: f, dispatch: &dispatch{forwarder: f}}
 	w := &s.config.Worker
-	w.ReportsReady, w.Receipts, w.Traffic, w.WarmUp = true, true, &c.meter, s.warmUp
+	w.ReportsReady, w.Receipts, w.Traffic, w.WarmUp = true, true, &f.meter, s.warmUp
 	return s, nil
 }
 
@@ -86,7 +86,7 @@ func checkAddress(address string, customDialer bool) error {
 // Run returns an error if a flush has ever failed.
 func (s *Service[T]) Run(ctx context.Context) error {
 	defer s.linger(ctx)
-	defer s.courier.retire()
+	defer s.forwarder.retire()
 	config, handler := s.Worker()
 	err := shards.Run(ctx, config, handler)
 	if unflushed := s.unflushed.Load(); unflushed != nil { // the cluster may have been unreachable
@@ -101,7 +101,7 @@ const staleRoutes = time.Second
 // linger keeps the caller from closing its listener while peers may still send to it. A request that crosses the closing of its
 // connection cannot be repeated, because its sender does not know whether it was executed.
 func (s *Service[T]) linger(ctx context.Context) {
-	if s.courier.meter.Received.Load() > 0 {
+	if s.forwarder.meter.Received.Load() > 0 {
 		_ = clock.Sleep(context.WithoutCancel(ctx), clock.SystemTimers{}, staleRoutes)
 	}
 }
@@ -110,11 +110,11 @@ func (s *Service[T]) linger(ctx context.Context) {
 func (s *Service[T]) Worker() (shards.Config, shards.Handler) { return s.config.Worker, s.handle }
 
 // Close ends forwarding. Call it after the server with the middleware has shut down.
-func (s *Service[T]) Close() { s.courier.close() }
+func (s *Service[T]) Close() { s.forwarder.close() }
 
 // Owned returns the shard of the request that ctx belongs to, or nil if that request has not passed the service's middleware.
 func (s *Service[T]) Owned(ctx context.Context) *Owned[T] {
-	owned, _ := ctx.Value(s.desk).(*Owned[T])
+	owned, _ := ctx.Value(s.dispatch).(*Owned[T])
 	return owned
 }
 
@@ -159,20 +159,20 @@ func (s *Service[T]) handle(parent context.Context, shard *shards.Shard) error {
 	if err != nil {
 		return err
 	}
-	t := &tenure{desk: s.desk, shard: shard, stopping: ctx, stop: stop}
-	owned := &Owned[T]{Shard: shard, State: state, tenure: t}
-	t.owned = owned
-	t.patience, t.losePatience = context.WithCancel(t.state().Lasting())
-	t.saves.Store(s.config.Flush != nil)
+	o := &ownership{dispatch: s.dispatch, shard: shard, stopping: ctx, stop: stop}
+	owned := &Owned[T]{Shard: shard, State: state, ownership: o}
+	o.owned = owned
+	o.patience, o.losePatience = context.WithCancel(o.state().Lasting())
+	o.saves.Store(s.config.Flush != nil)
 	if s.config.Background != nil {
-		t.background(func(ctx context.Context) error { return s.config.Background(ctx, owned) })
+		o.background(func(ctx context.Context) error { return s.config.Background(ctx, owned) })
 	}
-	s.desk.open(t)
+	s.dispatch.open(o)
 	shard.Ready() // only now, so that a router never names a worker that has yet to accept requests
 
-	t.watch(s.config.Worker.ProgressDeadline)
-	t.drain()
-	s.desk.close(t)
+	o.watch(s.config.Worker.ProgressDeadline)
+	o.drain()
+	s.dispatch.close(o)
 	if err := s.flush(owned); err != nil {
 		unflushed := &worker.FlushError{Err: fmt.Errorf("shard %s could not save its state before it stopped: %w", shard.Name(), err)}
 		s.failedFlushes.Add(1)
@@ -183,17 +183,17 @@ func (s *Service[T]) handle(parent context.Context, shard *shards.Shard) error {
 }
 
 func (s *Service[T]) flush(owned *Owned[T]) error {
-	t := owned.tenure
-	if !t.isIntact() {
+	o := owned.ownership
+	if !o.isIntact() {
 		return nil
 	}
-	ctx := t.newFlush(t.state().Lasting())
+	ctx := o.newFlush(o.state().Lasting())
 	defer ctx.finish()
 	var err error
 	if s.config.Flush != nil {
 		err = recovering(func() error { return s.config.Flush(ctx, owned) })
 	}
-	return errors.Join(err, t.evictAll(ctx))
+	return errors.Join(err, o.evictAll(ctx))
 }
 
 // recovering turns a panic of the user's code into an error, because on a goroutine of this package it would end the process.

@@ -26,12 +26,12 @@ type stream struct {
 
 // openStream must be followed by a call of end.
 func (r *request) openStream(grace time.Duration, cut func()) *stream {
-	s, t := &stream{request: r, grace: grace, cut: cut}, r.tenure
+	s, o := &stream{request: r, grace: grace, cut: cut}, r.ownership
 	r.addStreams(1)
-	t.desk.courier.meter.Streams.Add(1)
+	o.dispatch.forwarder.meter.Streams.Add(1)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.disarm = context.AfterFunc(t.stopping, s.step(s.beginStop))
+	s.disarm = context.AfterFunc(o.stopping, s.step(s.beginStop))
 	return s
 }
 
@@ -39,7 +39,7 @@ func (r *request) openStream(grace time.Duration, cut func()) *stream {
 // would delay a move, and count as hanging.
 func LongPoll(ctx context.Context) {
 	if r := requestOf(ctx); r != nil && r.hasCaller && r.isAwaited() {
-		context.AfterFunc(r, r.openStream(r.tenure.desk.courier.StreamGrace, func() {}).end)
+		context.AfterFunc(r, r.openStream(r.ownership.dispatch.forwarder.StreamGrace, func() {}).end)
 		r.countMessage()
 	}
 }
@@ -79,7 +79,7 @@ func (s *stream) end() {
 		s.cut = nil
 		s.disarm()
 		s.request.addStreams(-1)
-		s.request.tenure.desk.courier.meter.Streams.Add(-1)
+		s.request.ownership.dispatch.forwarder.meter.Streams.Add(-1)
 	})()
 }
 
@@ -90,12 +90,12 @@ const bytesPerLoad = 64 << 10
 func (r *request) countBytes(total *int64, n int) {
 	before := *total / bytesPerLoad
 	*total += int64(n)
-	r.tenure.shard.AddLoad(int(*total/bytesPerLoad - before))
+	r.ownership.shard.AddLoad(int(*total/bytesPerLoad - before))
 }
 
 // countMessage counts a message of a stream as load. The first also shows that the shard serves, because its client will end the stream.
 func (r *request) countMessage() {
-	r.tenure.shard.AddLoad(1)
+	r.ownership.shard.AddLoad(1)
 	if !r.recorded.Load() {
 		r.record("")
 	}

@@ -27,19 +27,19 @@ type results struct {
 //
 // If the application hangs, its callers give up, so requests keep ending although none is served. Neither that nor an error must fail the
 // shard, so watch reports both as a stall. It also reports progress for a shard without requests, which is not stuck.
-func (t *tenure) watch(progressDeadline time.Duration) {
-	shard, period := t.state(), watchEvery
+func (o *ownership) watch(progressDeadline time.Duration) {
+	shard, period := o.state(), watchEvery
 	if progressDeadline > 0 {
 		period = min(period, progressDeadline/4)
 	}
 	respondedAt := shard.Worker().Node.Elapsed()
 	var errors streak.Streak
-	for clock.Sleep(t.stopping, clock.SystemTimers{}, period) == nil {
-		now, idle := shard.Worker().Node.Elapsed(), t.requests.idle()
+	for clock.Sleep(o.stopping, clock.SystemTimers{}, period) == nil {
+		now, idle := shard.Worker().Node.Elapsed(), o.requests.idle()
 		if idle && progressDeadline > 0 {
-			t.shard.Progress()
+			o.shard.Progress()
 		}
-		succeeded, failed, abandoned := t.results.succeeded.Swap(0), t.results.failed.Swap(0), t.results.abandoned.Swap(0)
+		succeeded, failed, abandoned := o.results.succeeded.Swap(0), o.results.failed.Swap(0), o.results.abandoned.Swap(0)
 		if succeeded+failed > 0 || idle && abandoned == 0 {
 			respondedAt = now
 		}
@@ -51,18 +51,18 @@ func (t *tenure) watch(progressDeadline time.Duration) {
 		}
 		switch {
 		case now-respondedAt >= stalledAfter:
-			shard.SetStall(t, "HANDLER_STUCK", "the shard has requests, but they hang or their callers give up first", respondedAt)
+			shard.SetStall(o, "HANDLER_STUCK", "the shard has requests, but they hang or their callers give up first", respondedAt)
 		case errors.Reaches(stalledErrors, stalledAfter):
-			shard.SetStall(t, "REQUESTS_FAILING", fmt.Sprintf("the shard's last %d requests have all failed", errors.Count), errors.Since)
+			shard.SetStall(o, "REQUESTS_FAILING", fmt.Sprintf("the shard's last %d requests have all failed", errors.Count), errors.Since)
 		default:
-			shard.ClearStall(t)
+			shard.ClearStall(o)
 		}
 	}
 }
 
 // watchTurn reports a stall if end is not called in time. The requests of other keys would hide a key whose turn never ends.
-func (t *tenure) watchTurn() (end func()) {
-	shard, reported := t.state(), make(chan struct{})
+func (o *ownership) watchTurn() (end func()) {
+	shard, reported := o.state(), make(chan struct{})
 	stop := clock.AfterFunc(stalledAfter, func() {
 		defer close(reported)
 		shard.SetStall(reported, "HANDLER_STUCK", "a call keeps the turn of its key, so that key is not served", shard.Worker().Node.Elapsed()-stalledAfter)

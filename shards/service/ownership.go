@@ -12,9 +12,9 @@ import (
 	"github.com/weir-project/weir/shards/internal/worker"
 )
 
-// tenure is the time for which this worker serves one shard under one token.
-type tenure struct {
-	desk  *desk
+// ownership holds the state with which this worker serves one shard under one token.
+type ownership struct {
+	dispatch  *dispatch
 	shard *shards.Shard
 	owned any // the *Owned that users see
 
@@ -31,51 +31,51 @@ type tenure struct {
 	tables   sync.Map // the evictor of each *Keyed
 }
 
-func (t *tenure) state() *worker.Shard { return (*worker.Shard)(t.shard) }
+func (o *ownership) state() *worker.Shard { return (*worker.Shard)(o.shard) }
 
-func (t *tenure) fail(err error) {
-	t.failed.Store(true) // the handler notices only later, and no further request may see the state
-	t.stop(err)
+func (o *ownership) fail(err error) {
+	o.failed.Store(true) // the handler notices only later, and no further request may see the state
+	o.stop(err)
 }
 
 // isIntact reports whether the shard's state may still be saved.
-func (t *tenure) isIntact() bool { return !t.failed.Load() && t.state().Check() == nil }
+func (o *ownership) isIntact() bool { return !o.failed.Load() && o.state().Check() == nil }
 
 // admit returns nil if the shard does not take the request. Otherwise the caller must end it.
-func (t *tenure) admit(ctx context.Context, key string, n nesting) *request {
-	if t.failed.Load() || t.shard.CheckConfirmed() != nil {
+func (o *ownership) admit(ctx context.Context, key string, n nesting) *request {
+	if o.failed.Load() || o.shard.CheckConfirmed() != nil {
 		return nil
 	}
-	late := t.stopping.Err() != nil
-	if late && t.patience.Err() != nil || !t.requests.begin(n, late) {
+	late := o.stopping.Err() != nil
+	if late && o.patience.Err() != nil || !o.requests.begin(n, late) {
 		return nil
 	}
 	if n != outermost {
-		t.desk.nests.Store(true)
+		o.dispatch.nests.Store(true)
 	}
-	r := t.newRequest(ctx, key, n)
+	r := o.newRequest(ctx, key, n)
 	r.late = late
 	r.counted.Store(true)
 	return r
 }
 
 // do calls f within the request of ctx if the shard waits for that, and otherwise as a request of its own.
-func (t *tenure) do(ctx context.Context, f func(context.Context) error) error {
+func (o *ownership) do(ctx context.Context, f func(context.Context) error) error {
 	outer := requestOf(ctx)
-	if outer != nil && outer.tenure == t && outer.isAwaited() {
+	if outer != nil && outer.ownership == o && outer.isAwaited() {
 		return f(ctx)
 	}
 	if err := ctx.Err(); err != nil {
 		return err
 	}
 	// The end of a stream must not interrupt the work on its last message.
-	r := t.admit(context.WithoutCancel(ctx), "", outermost)
+	r := o.admit(context.WithoutCancel(ctx), "", outermost)
 	if r == nil {
 		return ErrStopping
 	}
 	defer r.end()
 	defer context.AfterFunc(ctx, func() {
-		if t.stopping.Err() == nil {
+		if o.stopping.Err() == nil {
 			r.finish()
 		}
 	})()
@@ -86,16 +86,16 @@ func (t *tenure) do(ctx context.Context, f func(context.Context) error) error {
 //
 // Only a panic discards the shard's unsaved state. After an error that leaves a key in doubt, [Keyed.Do] has already dropped that key,
 // and the others must still be saved.
-func (t *tenure) background(f func(context.Context) error) {
-	if !t.requests.begin(outermost, false) {
+func (o *ownership) background(f func(context.Context) error) {
+	if !o.requests.begin(outermost, false) {
 		return
 	}
-	r := t.newRequest(t.stopping, "", outermost)
+	r := o.newRequest(o.stopping, "", outermost)
 	r.counted.Store(true)
-	t.requests.lasting.Add(1)
+	o.requests.lasting.Add(1)
 	go func() {
 		defer r.end()
-		defer t.requests.lasting.Add(-1)
+		defer o.requests.lasting.Add(-1)
 		returned := false
 		err := recovering(func() error {
 			err := f(r)
@@ -103,11 +103,11 @@ func (t *tenure) background(f func(context.Context) error) {
 			return err
 		})
 		switch {
-		case err == nil || t.stopping.Err() != nil:
+		case err == nil || o.stopping.Err() != nil:
 		case !returned:
-			t.fail(err)
+			o.fail(err)
 		default:
-			t.stop(err)
+			o.stop(err)
 		}
 	}()
 }
@@ -121,27 +121,27 @@ const (
 )
 
 // drain returns when the shard has no request, and accepts no more.
-func (t *tenure) drain() {
-	defer clock.AfterFunc(t.state().Worker().StopGrace*2/5, func() {
-		if t.saves.Load() {
-			t.losePatience()
+func (o *ownership) drain() {
+	defer clock.AfterFunc(o.state().Worker().StopGrace*2/5, func() {
+		if o.saves.Load() {
+			o.losePatience()
 		}
 	})()
-	t.evictWhileOpen()
-	if nests := t.desk.nests.Load() || t.desk.courier.home.hasClient(); nests && t.shard.Count() > 0 && t.isMerging() {
-		_ = clock.Sleep(t.state().Lasting(), clock.SystemTimers{}, mergeOverlap)
-		t.evictWhileOpen()
+	o.evictWhileOpen()
+	if nests := o.dispatch.nests.Load() || o.dispatch.forwarder.home.hasClient(); nests && o.shard.Count() > 0 && o.isMerging() {
+		_ = clock.Sleep(o.state().Lasting(), clock.SystemTimers{}, mergeOverlap)
+		o.evictWhileOpen()
 	}
-	<-t.requests.drain()
+	<-o.requests.drain()
 }
 
-func (t *tenure) isMerging() bool {
-	key := anyKey(t.shard.Keys())
+func (o *ownership) isMerging() bool {
+	key := anyKey(o.shard.Keys())
 	for waited := time.Duration(0); waited < routerLag; waited += firstRetry {
-		if route, _, _ := t.desk.courier.router.Route(key); route.Token != t.shard.Token() {
+		if route, _, _ := o.dispatch.forwarder.router.Route(key); route.Token != o.shard.Token() {
 			return route.Merging
 		}
-		_ = clock.Sleep(t.state().Lasting(), clock.SystemTimers{}, firstRetry)
+		_ = clock.Sleep(o.state().Lasting(), clock.SystemTimers{}, firstRetry)
 	}
 	return false
 }

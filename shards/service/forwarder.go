@@ -50,8 +50,8 @@ const (
 	handshakeTimeout = 5 * time.Second
 )
 
-// courier finds the owner of a request, and holds the request while there is none.
-type courier struct {
+// forwarder finds the owner of a request, and holds the request while there is none.
+type forwarder struct {
 	Options
 
 	group         string
@@ -62,7 +62,7 @@ type courier struct {
 	hold          hold
 	meter         traffic.Meter
 
-	// retired ends when the worker has shut down, or the courier is closed.
+	// retired ends when the worker has shut down, or the forwarder is closed.
 	retired context.Context //nolint:containedctx // it belongs to no call
 	retire  context.CancelFunc
 	probing sync.WaitGroup
@@ -76,7 +76,7 @@ type courier struct {
 	grpc connections
 }
 
-func newCourier(group shards.Config, o Options) (*courier, error) {
+func newForwarder(group shards.Config, o Options) (*forwarder, error) {
 	if o.MaxHold < 0 || o.MaxHeld < 0 || o.MaxHeldBytes < 0 || o.MaxBody < 0 || o.MaxStreamedBody < 0 || o.StreamGrace < 0 {
 		return nil, errors.New("the limits in a service's Options must not be negative")
 	}
@@ -86,55 +86,55 @@ func newCourier(group shards.Config, o Options) (*courier, error) {
 	}
 	o.MaxHold = cmp.Or(o.MaxHold, cmp.Or(group.Lease, shards.DefaultLease)+5*time.Second)
 	o.MaxBody, o.StreamGrace = cmp.Or(o.MaxBody, 1<<20), cmp.Or(o.StreamGrace, 500*time.Millisecond)
-	c := &courier{Options: o, group: group.Group, router: router, downloadGrace: max(o.StreamGrace, cmp.Or(group.StopGrace, shards.DefaultStopGrace))}
-	c.hold.limit = usage{requests: int64(cmp.Or(o.MaxHeld, 4096)), bytes: cmp.Or(o.MaxHeldBytes, max(64<<20, o.MaxBody))}
-	c.hold.queues = map[string]*queue{}
-	c.home = groupInProcess{cmp.Or(group.Process, shards.DefaultProcess), group.Group}
-	c.retired, c.retire = context.WithCancel(context.Background())
-	c.http, c.quiet = c.newTransport(), log.New(io.Discard, "", 0)
-	return c, nil
+	f := &forwarder{Options: o, group: group.Group, router: router, downloadGrace: max(o.StreamGrace, cmp.Or(group.StopGrace, shards.DefaultStopGrace))}
+	f.hold.limit = usage{requests: int64(cmp.Or(o.MaxHeld, 4096)), bytes: cmp.Or(o.MaxHeldBytes, max(64<<20, o.MaxBody))}
+	f.hold.queues = map[string]*queue{}
+	f.home = groupInProcess{cmp.Or(group.Process, shards.DefaultProcess), group.Group}
+	f.retired, f.retire = context.WithCancel(context.Background())
+	f.http, f.quiet = f.newTransport(), log.New(io.Discard, "", 0)
+	return f, nil
 }
 
-func (c *courier) close() {
-	c.retire()
-	c.probing.Wait()
-	c.router.Close()
-	c.http.CloseIdleConnections()
-	c.grpc.close()
+func (f *forwarder) close() {
+	f.retire()
+	f.probing.Wait()
+	f.router.Close()
+	f.http.CloseIdleConnections()
+	f.grpc.close()
 }
 
-func (c *courier) dial(ctx context.Context, address string) (net.Conn, error) {
+func (f *forwarder) dial(ctx context.Context, address string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	if c.DialPeer != nil {
-		return c.DialPeer(ctx, address)
+	if f.DialPeer != nil {
+		return f.DialPeer(ctx, address)
 	}
 	return new(net.Dialer).DialContext(ctx, "tcp", address)
 }
 
 // graceOf returns how long a stream of events, or else a download, may continue after its shard has begun to stop.
-func (c *courier) graceOf(endless bool) time.Duration {
+func (f *forwarder) graceOf(endless bool) time.Duration {
 	if endless {
-		return c.StreamGrace
+		return f.StreamGrace
 	}
-	return c.downloadGrace
+	return f.downloadGrace
 }
 
 // Client sends requests straight to their owners, from a process that need not be a worker. It is safe for concurrent use.
-type Client struct{ courier *courier }
+type Client struct{ forwarder *forwarder }
 
 // NewClient returns a client for a group. It uses group as [shards.NewRouter] does. The caller must call Close.
 func NewClient(group shards.Config, options Options) (*Client, error) {
-	c, err := newCourier(group, options)
+	f, err := newForwarder(group, options)
 	if err != nil {
 		return nil, err
 	}
-	openClients.Store(c, nil)
-	return &Client{c}, nil
+	openClients.Store(f, nil)
+	return &Client{f}, nil
 }
 
 // Close releases the client's connections.
 func (c *Client) Close() {
-	openClients.Delete(c.courier)
-	c.courier.close()
+	openClients.Delete(c.forwarder)
+	c.forwarder.close()
 }
