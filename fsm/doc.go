@@ -65,6 +65,7 @@
 //	table_start.go                 barriers from before a table was added
 //	scope.go, pattern.go           which created and renamed tables a changefeed replicates
 //	identity.go, table_moves.go    following a table by its id at the source
+//	table_joins.go                 which other tables join at a barrier
 //	outsiders.go, reconcile.go     tables that are left out; comparisons with the catalogs
 //	sync_point.go                  periodic barriers
 //	origin.go                      which positions a sink must have

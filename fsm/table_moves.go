@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/weir-project/weir/fsm/internal/tree"
 	"github.com/weir-project/weir/fsm/internal/wire"
@@ -14,6 +13,14 @@ import (
 //
 // One plan is used twice. The write order tells the writer which replicas to rename, drop and create, and Apply does the same to
 // the tables once the barrier is written. Commands that would change the plan are rejected while a write may be in flight.
+//
+// Take a transaction that swaps a table: it renames orders to orders_old, and orders_new to orders. Its plan has four steps:
+//
+//  1. Each replicated table follows its trace. Here orders becomes orders_old, or leaves if the changefeed does not select that name.
+//  2. A displaced table, whose name another is known to have, leaves once that other table has been seen.
+//  3. Each remaining trace is about an outsider, which may join (table_joins.go). Here orders_new joins if the user has selected it.
+//     Otherwise the user has to decide, because Weir cannot know whether they meant the name or the table.
+//  4. A replicated table that still has one of the new names leaves.
 
 // TableTrace says what a barrier's transaction has done to one table of the source.
 type TableTrace struct {
@@ -109,6 +116,7 @@ func (p *movePlan) unmoved(name TableRef) (Table, bool) {
 
 // followTables plans the moves of the changefeed's tables, and returns the traces of all others.
 func (p *movePlan) followTables() (unknown []TableTrace) {
+	// A table is bound once its id at the source is known. An unbound one can only be recognized by its name.
 	spec, bound := &p.barrier.Spec, map[SourceID]Table{}
 	for t := range p.Tables(p.feed.ID) {
 		if t.isLive() && t.Identity.ID != 0 {
@@ -117,11 +125,12 @@ func (p *movePlan) followTables() (unknown []TableTrace) {
 	}
 	followByName := func(trace TableTrace, place uint32) bool {
 		t, ok := p.unmoved(spec.TracedName(place))
-		ok = ok && (t.Identity.ID == 0 || (trace.ID == 0 && !t.Identity.Displaced))
-		if ok {
-			p.follow(t, trace)
+		unbound, foundMissing := t.Identity.ID == 0, trace.ID == 0 && !t.Identity.Displaced
+		if !ok || !unbound && !foundMissing {
+			return false
 		}
-		return ok
+		p.follow(t, trace)
+		return true
 	}
 	for _, trace := range spec.Traces {
 		if t, ok := bound[trace.ID]; ok {
@@ -138,13 +147,15 @@ func (p *movePlan) followTables() (unknown []TableTrace) {
 // only after a rename that was not logged, which a reconciliation then finds.
 func (p *movePlan) follow(t Table, trace TableTrace) {
 	from, to := t.name(), p.barrier.Spec.TracedName(trace.To)
-	if t.startsAfter(p.barrier.Key) || p.moving[t.ID] || !p.concerned[from] || (trace.Observed && from != to && !t.Identity.Displaced) {
+	atBarrier := !t.startsAfter(p.barrier.Key) && p.concerned[from]
+	mayBeForged := trace.Observed && from != to && !t.Identity.Displaced // see TableTrace.Observed
+	if !atBarrier || p.moving[t.ID] || mayBeForged {
 		return
 	}
 	named := t.Identity.Named || p.scope.names(from)
 	switch {
-	case to == from || to == TableRef{}:
-	case !named && p.scope.selects(from) && !p.scope.selects(to) && p.feed.Scope != Scope{}:
+	case to == from || to == TableRef{}: // it keeps its name, or is dropped
+	case !named && p.scope.selects(from) && !p.scope.selects(to) && p.feed.Scope != Scope{}: // only a pattern had selected it
 		p.notes = append(p.notes, outsidePatterns(to))
 		to = TableRef{}
 	case !p.isAvailable(trace.ID, to):
@@ -199,61 +210,6 @@ func (p *movePlan) evict(t Table) {
 	if t.Identity.ID != 0 {
 		p.outsiders.put(Outsider{ID: t.Identity.ID, Standing: standing})
 	}
-}
-
-// considerJoining decides on a table that the changefeed does not replicate.
-func (p *movePlan) considerJoining(trace TableTrace) {
-	from, to := p.barrier.Spec.TracedName(trace.From), p.barrier.Spec.TracedName(trace.To)
-	standing := p.outsiders.standing(trace.ID, from)
-	switch {
-	case trace.ID == 0:
-	case to == TableRef{}:
-		p.outsiders.remove(trace.ID, from)
-	case p.mayJoin(trace, standing, from, to):
-		if p.isAvailable(trace.ID, to) {
-			p.add(plannedMove{TableMove: TableMove{ID: trace.ID, To: to}, named: standing == EvictedNamed || p.scope.names(to)})
-		}
-	case p.vacated[to] && !p.taken[to], standing == 0 && trace.From != 0 && from != to && p.scope.names(to):
-		p.notes = append(p.notes, "table "+to.String()+" is now another table, which was not selected")
-		p.outsiders.remove(trace.ID, from)
-		p.outsiders.put(Outsider{trace.ID, Successor, to})
-	case standing.AwaitsUser() && from != to && !p.scope.selects(to): // the question was about its former name
-		p.outsiders.remove(trace.ID, from)
-	case standing != 0: // this binds a table that was dropped by name, and updates the name of any other
-		p.outsiders.remove(trace.ID, from)
-		p.outsiders.put(Outsider{trace.ID, standing, to})
-	case !p.scope.selects(to) && trace.From == 0:
-		p.notes = append(p.notes, outsidePatterns(to))
-	case p.scope.selects(to) && (trace.From == 0 || !p.scope.selects(from)):
-		p.outsiders.put(Outsider{trace.ID, LeftOut, to})
-	}
-}
-
-// mayJoin reports whether the user has selected a table that the changefeed does not replicate yet.
-func (p *movePlan) mayJoin(trace TableTrace, standing Standing, from, to TableRef) bool {
-	byPattern := p.scope.joins(to) && p.scope.selectsByPattern(to)
-	// After the survey, a table that matches a pattern and has no standing must have been missed.
-	missed := standing == 0 && byPattern && p.feed.Catalog.Surveyed
-	switch {
-	case strings.HasPrefix(to.Name, reservedPrefix):
-		return false
-	case trace.From == 0: // a table that is dropped and created again stays, even if new tables do not join
-		return p.scope.joins(to) || p.vacated[to]
-	case p.vacated[to] && (missed || p.scope.rejoins(standing, to)):
-		return true
-	case trace.Observed:
-		return false
-	default: // a name that the user gave stands for the table that had it then
-		return p.scope.rejoins(standing, to) || (standing == 0 && byPattern && !p.scope.selects(from) && p.feed.Scope != Scope{})
-	}
-}
-
-// reservedPrefix begins the names of the tables that a sink keeps for itself.
-const reservedPrefix = "weir_"
-
-// rejoins reports whether an outsider is an evicted table that would have stayed in the changefeed under its new name.
-func (s *selector) rejoins(standing Standing, name TableRef) bool {
-	return standing == EvictedNamed || (standing == Evicted && s.selects(name))
 }
 
 // orderedMoves returns the moves for the barrier's writer.

@@ -1,29 +1,29 @@
 package reconciler
 
 import (
-	"cmp"
-	"errors"
-	"slices"
-
-	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/replication/inspection"
 )
+
+// A round compares the source's catalog with the changefeed's tables. A difference alone proves nothing, because the schema change that
+// causes it may still be on its way through the log. The leader therefore follows each difference from round to round:
+//
+//  1. It is found, at some position of the source.
+//  2. It is confirmed if it still exists when the changefeed's watermark has passed that position. No barrier will then remove it.
+//  3. Weir repairs it if it can. Otherwise, or if it outlasts the repairs, it is reported.
+//
+// A difference that a round no longer finds is forgotten. All of this is in the leader's memory, so a new leader starts again at step 1.
 
 const (
 	// A difference is reported if it is still there repairPatienceMS after it was confirmed. It is no longer repaired after maxRepairs,
 	// because each repair may copy a whole table.
 	repairPatienceMS = 25_000
 	maxRepairs       = 3
-	// failurePatienceMS is how long rounds may fail before health is degraded, because differences would go unnoticed.
-	failurePatienceMS = 30_000
-	// maxFindings bounds a changefeed's concerns.
-	maxFindings = 100
 )
 
 // feedState is what the leader remembers between the rounds of one changefeed.
 type feedState struct {
+	// watched means that a goroutine runs the changefeed's periodic rounds.
 	watched bool
 	doubts  doubts
 	// turn is held during a round, and guards the remaining fields.
@@ -31,12 +31,14 @@ type feedState struct {
 
 	epoch epoch
 	// checked has the digests of the tables that need no comparison while they stay the same.
-	checked  map[fsm.TableID]uint64
+	checked map[fsm.TableID]uint64
+	// suspects has exactly the differences of the latest comparison.
 	suspects map[subject]*suspect
 	// repairs counts the repairs of each subject since its table was last found in order.
-	repairs        map[subject]int
+	repairs map[subject]int
+	// failingSinceMS is zero unless the latest round has failed.
 	failingSinceMS int64
-	// compared is set once a round has had a result.
+	// compared is set once a round of this epoch has had a result.
 	compared bool
 }
 
@@ -62,17 +64,17 @@ func nameOf(d *weirv1.CatalogDifference) fsm.TableRef {
 	return fsm.TableRef{Schema: d.GetTable().GetSchema(), Name: d.GetTable().GetName()}
 }
 
-// suspect is a difference that the last round has found.
+// suspect is a difference that the latest round has found.
 type suspect struct {
 	*weirv1.CatalogDifference
-	// foundAt follows the snapshot that first had it in this version, or its last repair.
+	// foundAt is the position that the watermark must pass to confirm it. A further change of the table, or a repair, advances it.
 	foundAt fsm.Position
-	// confirmedMS is when any version of it first outlasted the watermark, or 0.
+	// confirmedMS is when it was first confirmed, or 0. It is never reset, so that changes and repairs cannot postpone the report for ever.
 	confirmedMS int64
-	reported    bool
-	// reportedMS is when it was first found to degrade health, or 0.
+	// reported means that health shows it. If it degrades health, that is so from when it was found, which reportedMS then has.
+	reported   bool
 	reportedMS int64
-	// inherited is set if the first round has found it, so that a former leader may have reported it.
+	// inherited means that the epoch's first round has found it, so that a former leader may have reported it.
 	inherited bool
 }
 
@@ -89,11 +91,15 @@ func (s *feedState) follow(view *fsm.View, feed fsm.Changefeed) {
 func (s *feedState) observe(differences []*weirv1.CatalogDifference, at fsm.Position) []*suspect {
 	all, next := make([]*suspect, len(differences)), make(map[subject]*suspect, len(differences))
 	for i, d := range differences {
-		all[i] = cmp.Or(s.suspects[subjectOf(d)], &suspect{inherited: !s.compared})
-		if all[i].CatalogDifference == nil || all[i].GetVersion() != d.GetVersion() {
-			all[i].foundAt = at
+		known, found := s.suspects[subjectOf(d)]
+		if !found {
+			known = &suspect{inherited: !s.compared}
 		}
-		all[i].CatalogDifference, next[subjectOf(d)] = d, all[i]
+		if !found || known.GetVersion() != d.GetVersion() {
+			known.foundAt = at
+		}
+		known.CatalogDifference = d
+		all[i], next[subjectOf(d)] = known, known
 	}
 	s.suspects, s.compared = next, true
 	return all
@@ -108,46 +114,4 @@ func (s *feedState) refutesStored() bool {
 		}
 	}
 	return s.compared
-}
-
-// finding describes a reported difference. One that degrades health at once needs no action while its verification or repair is under way.
-func (s *feedState) finding(d *suspect, nowMS int64) inspection.Finding {
-	obstacle := s.doubts.obstacle(fsm.TableID(d.GetTableId()))
-	f := inspection.Finding{
-		Reason: d.GetReason(), NeedsAction: true, Table: nameOf(d.CatalogDifference), Detail: d.GetDetail() + obstacle, NextStep: d.GetNextStep(),
-		Command: d.GetCommand(), Statement: d.GetStatement(), SinceMS: cmp.Or(d.reportedMS, d.confirmedMS),
-	}
-	switch {
-	case d.GetAction() == weirv1.CatalogAction_CATALOG_ACTION_VERIFY:
-		f.NeedsAction = obstacle != ""
-	case d.GetDegrades() && nowMS-d.reportedMS <= repairPatienceMS && s.repairs[subjectOf(d.CatalogDifference)] < maxRepairs:
-		f.NeedsAction, f.NextStep, f.Command = false, "Wait: Weir is about to copy the table again.", ""
-	}
-	return f
-}
-
-// findings returns the reported differences. outcome and err are the result of the round.
-func (s *feedState) findings(nowMS int64, outcome *Outcome, err error) (findings []inspection.Finding) {
-	for _, d := range s.suspects {
-		if d.reported && !awaitsUser(d.CatalogDifference, outcome.Reported) {
-			findings = append(findings, s.finding(d, nowMS))
-		}
-	}
-	slices.SortFunc(findings, func(a, b inspection.Finding) int {
-		return cmp.Or(cmp.Compare(a.SinceMS, b.SinceMS), cmp.Compare(a.Table.String(), b.Table.String()), cmp.Compare(a.Reason, b.Reason))
-	})
-	findings = findings[:min(len(findings), maxFindings)]
-	failure, failed := errors.AsType[*apierror.TaskError](err)
-	if !failed {
-		s.failingSinceMS = 0
-		return findings
-	}
-	s.failingSinceMS = cmp.Or(s.failingSinceMS, nowMS)
-	if nowMS-s.failingSinceMS < failurePatienceMS {
-		return findings
-	}
-	return append(findings, inspection.Finding{
-		Reason: inspection.ReasonNotReconciled, NeedsAction: true, SinceMS: s.failingSinceMS, Detail: failure.Error(),
-		NextStep: "Check that the agents can read the catalogs of the source and the sink.",
-	})
 }
