@@ -16,7 +16,6 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/shards/internal/traffic"
 )
 
 // The defaults of [Config].
@@ -96,8 +95,8 @@ type Config struct {
 	ReportsReady bool
 	// Receipts tells routers that the server at Address confirms each request that is routed to it. Package service sets it.
 	Receipts bool
-	// Traffic counts requests for the worker's heartbeats and metrics. Only package service can set it.
-	Traffic *traffic.Meter
+	// Traffic counts requests for the worker's heartbeats and metrics. Package service sets it.
+	Traffic *TrafficMeter
 
 	// Abort replaces the response to a handler that exceeds StopGrace. Go cannot stop a goroutine, so by default all workers of the
 	// [Process] hand over their other shards, and the process exits with status 1.

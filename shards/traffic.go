@@ -10,6 +10,10 @@ import (
 	"github.com/weir-project/weir/shards/internal/traffic"
 )
 
+// TrafficMeter counts the requests that a worker serves and forwards; see [Config.Traffic]. The zero value is ready, and is safe for
+// concurrent use. Only package service is meant to update it.
+type TrafficMeter = traffic.Meter
+
 // trafficReports connects a service's meter to its worker. It returns nil for any other worker.
 func trafficReports(meter *traffic.Meter, name fsm.NodeName) func() *session.Traffic {
 	if meter == nil {
