@@ -84,8 +84,8 @@ linters:
         explorer-knows-only-fsm:
           list-mode: strict
           files:
-            - "${base-path}/internal/explore/*.go"
-            - "${base-path}/internal/explore/**/*.go"
+            - "${base-path}/internal/testing/explore/*.go"
+            - "${base-path}/internal/testing/explore/**/*.go"
             - "!$test"
           allow:
             - cmp$
@@ -111,7 +111,7 @@ linters:
             - time$
             - github.com/weir-project/weir/fence/clock$
             - github.com/weir-project/weir/fsm$
-            - github.com/weir-project/weir/internal/explore$
+            - github.com/weir-project/weir/internal/testing/explore$
             - github.com/weir-project/weir/fsm/scenario$
         logcodec-knows-only-fsm:
           list-mode: strict
@@ -309,8 +309,8 @@ linters:
           files:
             - "${base-path}/dispatcher/scheduler/*.go"
             - "${base-path}/dispatcher/scheduler/**/*.go"
-            - "${base-path}/internal/crashpolicy/*.go"
-            - "${base-path}/internal/warmup/*.go"
+            - "${base-path}/internal/core/policy/crashpolicy/*.go"
+            - "${base-path}/internal/core/policy/warmup/*.go"
             - "!$test"
           allow:
             - bytes$
@@ -328,8 +328,8 @@ linters:
             - strings$
             - github.com/weir-project/weir/fsm$
             - github.com/weir-project/weir/dispatcher/scheduler/
-            - github.com/weir-project/weir/internal/crashpolicy$
-            - github.com/weir-project/weir/internal/warmup$
+            - github.com/weir-project/weir/internal/core/policy/crashpolicy$
+            - github.com/weir-project/weir/internal/core/policy/warmup$
         api-knows-no-raft:
           list-mode: lax
           files:
@@ -338,16 +338,41 @@ linters:
           deny:
             - {pkg: github.com/hashicorp/raft, desc: the API does not know Raft's internals}
             - {pkg: go.etcd.io/bbolt, desc: the API does not know Raft's store}
+        base-is-below-the-core:
+          list-mode: lax
+          files:
+            - "${base-path}/internal/base/**"
+            - "!$test"
+          allow:
+            - github.com/weir-project/weir/dispatcher/address$ # redact finds the secrets in URIs with this released parser, which imports nothing of Weir
+            - github.com/weir-project/weir/fence/clock$ # it is the only package that may read a clock
+            - github.com/weir-project/weir/internal/base/
+          deny:
+            - {pkg: github.com/weir-project/weir, desc: every layer imports these packages}
+        core-and-replication-know-no-groups:
+          list-mode: lax
+          files:
+            - "${base-path}/api/**"
+            - "${base-path}/dispatcher/**"
+            - "${base-path}/internal/core/**"
+            - "${base-path}/internal/replication/**"
+            - "${base-path}/raftnode/**"
+            - "!${base-path}/api/internal/history/*.go" # the released history has the changes of a group's health
+            - "!${base-path}/api/internal/render/*.go" # the released weir.v1.Group and Shard have its health
+            - "!${base-path}/api/server/*.go" # the released Server serves weir.v1.Groups
+            - "!$test"
+          deny:
+            - {pkg: github.com/weir-project/weir/internal/groups, desc: groups are a layer above the core and beside replication}
         internal-is-below-api: # includes tests
           list-mode: lax
           files:
             - "${base-path}/internal/*.go"
             - "${base-path}/internal/**/*.go"
-            - "!${base-path}/internal/plane/*.go"
-            - "!${base-path}/internal/position/*.go" # converts to weir.v1
+            - "!${base-path}/internal/plane/*.go" # it is in the top layer
+            - "!${base-path}/internal/core/position/*.go" # converts to weir.v1
             - "!${base-path}/internal/replication/sourcestatus/*.go" # converts to weir.v1
-            - "!${base-path}/internal/replication/tasks/**"
-            - "!${base-path}/internal/testing/**"
+            - "!${base-path}/internal/replication/tasks/**" # an agent fetches its tasks with the client
+            - "!${base-path}/internal/testing/**" # it is outside the layers
           deny:
             - {pkg: github.com/weir-project/weir/api, desc: api imports internal and never the reverse}
         shared-values-know-only-the-core:
@@ -358,27 +383,24 @@ linters:
             - "${base-path}/dispatcher/address/*.go"
             - "${base-path}/internal/*.go"
             - "${base-path}/internal/**/*.go"
-            - "!${base-path}/internal/replication/**"
-            - "!${base-path}/internal/noderuntime/*.go"
-            - "!${base-path}/internal/noderuntime/**/*.go"
-            - "!${base-path}/internal/plane/*.go"
-            - "!${base-path}/internal/testing/**"
-            - "!${base-path}/internal/schedbench/*.go"
-            - "!${base-path}/internal/schedbench/**/*.go"
+            - "!${base-path}/internal/replication/**" # it has rules of its own
+            - "!${base-path}/internal/core/noderuntime/**" # it has the next rule
+            - "!${base-path}/internal/plane/*.go" # it is in the top layer
+            - "!${base-path}/internal/testing/**" # it is outside the layers
             - "!$test"
           allow:
-            - github.com/weir-project/weir/dispatcher/address$
-            - github.com/weir-project/weir/dispatcher/session$
+            - github.com/weir-project/weir/dispatcher/address$ # it is a part of the core under a released path
+            - github.com/weir-project/weir/dispatcher/session$ # it is a part of the core under a released path
           deny:
             - {pkg: github.com/weir-project/weir/dispatcher, desc: every layer above the core imports these packages}
             - {pkg: github.com/weir-project/weir/internal/replication, desc: every layer above the core imports these packages}
-            - {pkg: github.com/weir-project/weir/internal/noderuntime, desc: every layer above the core imports these packages}
+            - {pkg: github.com/weir-project/weir/internal/core/noderuntime, desc: every layer above the core imports these packages}
             - {pkg: github.com/weir-project/weir/raftnode, desc: every layer above the core imports these packages}
         noderuntime-knows-no-workload:
           list-mode: lax
           files:
-            - "${base-path}/internal/noderuntime/*.go"
-            - "${base-path}/internal/noderuntime/**/*.go"
+            - "${base-path}/internal/core/noderuntime/*.go"
+            - "${base-path}/internal/core/noderuntime/**/*.go"
             - "!$test"
           allow:
             - github.com/weir-project/weir/dispatcher/session$
@@ -394,7 +416,7 @@ linters:
             - "${base-path}/dispatcher/control/**/*.go"
             - "!$test"
           deny:
-            - {pkg: github.com/weir-project/weir/internal/noderuntime, desc: the leader and the nodes share only dispatcher/session}
+            - {pkg: github.com/weir-project/weir/internal/core/noderuntime, desc: the leader and the nodes share only dispatcher/session}
         replication-knows-no-leader-side:
           list-mode: lax
           files:
@@ -405,7 +427,7 @@ linters:
             - "${base-path}/dispatcher/schema/cast/**/*.go"
             - "!$test"
           allow:
-            - github.com/weir-project/weir/internal/replication/keyformat$
+            - github.com/weir-project/weir/internal/replication/keyformat$ # the API shares it, and may not import dispatcher
           deny:
             - {pkg: github.com/weir-project/weir/api, desc: replication imports only the node runtime and shared values}
             - {pkg: github.com/weir-project/weir/dispatcher/control, desc: replication imports only the node runtime and shared values}
@@ -420,7 +442,7 @@ linters:
             - "${base-path}/dispatcher/source/**/*.go"
             - "${base-path}/internal/replication/**/*.go"
             - "!${base-path}/internal/replication/sourcestatus/*.go" # converts to weir.v1
-            - "!${base-path}/internal/replication/tasks/**"
+            - "!${base-path}/internal/replication/tasks/**" # an agent fetches its tasks with the client
             - "!$test"
           deny:
             - {pkg: github.com/weir-project/weir/api, desc: cmd/weir connects the adapters}
@@ -499,17 +521,17 @@ linters:
             - "${base-path}/internal/replication/sourcestatus/**"
             - "${base-path}/internal/replication/tablepattern/**"
             - "${base-path}/internal/replication/taskreason/**"
-            - "!${base-path}/api/internal/apitest/*.go"
+            - "!${base-path}/api/internal/apitest/*.go" # it is a test harness, and runs agents
             - "!$test"
           allow:
-            - github.com/weir-project/weir/internal/replication/feeduri$
-            - github.com/weir-project/weir/internal/replication/health$
-            - github.com/weir-project/weir/internal/replication/inspection$
-            - github.com/weir-project/weir/internal/replication/keyformat$
-            - github.com/weir-project/weir/internal/replication/slotname$
-            - github.com/weir-project/weir/internal/replication/sourcestatus$
-            - github.com/weir-project/weir/internal/replication/tablepattern$
-            - github.com/weir-project/weir/internal/replication/taskreason$
+            - github.com/weir-project/weir/internal/replication/feeduri$ # requests carry the URIs of sources and sinks
+            - github.com/weir-project/weir/internal/replication/health$ # control.Leader.Health and weir.v1.Changefeed return it
+            - github.com/weir-project/weir/internal/replication/inspection$ # control.Leader records the findings of inspections
+            - github.com/weir-project/weir/internal/replication/keyformat$ # responses show the keys of spans
+            - github.com/weir-project/weir/internal/replication/slotname$ # client.Client plans a changefeed's slot itself on request
+            - github.com/weir-project/weir/internal/replication/sourcestatus$ # weir.v1.Changefeed has the status of its source
+            - github.com/weir-project/weir/internal/replication/tablepattern$ # requests select tables by patterns
+            - github.com/weir-project/weir/internal/replication/taskreason$ # errors carry the reason codes of tasks
           deny:
             - {pkg: github.com/weir-project/weir/dispatcher$, desc: only agents link the replication runtime}
             - {pkg: github.com/weir-project/weir/dispatcher/keycode, desc: only agents link the replication runtime}
@@ -517,7 +539,9 @@ linters:
             - {pkg: github.com/weir-project/weir/dispatcher/sink, desc: only agents link the replication runtime}
             - {pkg: github.com/weir-project/weir/dispatcher/source, desc: only agents link the replication runtime}
             - {pkg: github.com/weir-project/weir/internal/replication, desc: only agents link the replication runtime}
-        client-links-no-changefeed-health: # the client and all packages of api/internal that it needs
+        # The released client can plan a changefeed without an agent, so it imports the planning. The rule covers the client and all
+        # packages of api/internal that it needs.
+        client-links-no-changefeed-health:
           list-mode: lax
           files:
             - "${base-path}/api/client/**"
@@ -609,12 +633,13 @@ linters:
           list-mode: lax
           files:
             - "!${base-path}/internal/testing/**"
-            - "!${base-path}/api/internal/apitest/*.go"
-            - "!${base-path}/internal/replication/sinktest/*.go"
-            - "!${base-path}/raftnode/raftnodetest/*.go"
-            - "!${base-path}/shards/shardstest/*.go"
-            - "!${base-path}/jepsen/**"
-            - "!${base-path}/bench/**"
+            - "!${base-path}/api/internal/apitest/*.go" # the harness of the API's tests
+            - "!${base-path}/cmd/weir/internal/simulate/*.go" # the runner of make sim, which the binary does not link
+            - "!${base-path}/internal/replication/sinktest/*.go" # the sinks' shared tests
+            - "!${base-path}/raftnode/raftnodetest/*.go" # a released test harness
+            - "!${base-path}/shards/shardstest/*.go" # the released harness for users' tests
+            - "!${base-path}/jepsen/**" # the black-box tests
+            - "!${base-path}/bench/**" # the benchmarks
             - "!$test"
           deny:
             - {pkg: github.com/weir-project/weir/internal/testing, desc: only tests and their helper packages import it}

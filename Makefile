@@ -76,7 +76,7 @@ generate: ## generate Go and Python code and the OpenAPI document from the proto
 	cp -R tmp/_generated/api .
 	sdk/python/generate
 	cp deploy/monitoring/alerts.yaml deploy/helm/weir/
-	go run ./internal/errorcodes/generate
+	go run ./internal/base/errorcodes/generate
 	go test ./api/server ./cmd/weir/internal/cli ./cmd/weir/internal/serve ./docs -run '^TestReferenceOf' -update
 
 .PHONY: docs
@@ -125,7 +125,7 @@ nightly: build ## run the long checks, for hours; resumes after an interruption 
 
 .PHONY: explore
 explore: ## run bounded model checking of the state machine and its nodes, for about 20 minutes (ARGS=-short: a reduced run)
-	go run ./internal/explore/cmd/explore $(ARGS)
+	go run ./internal/testing/explore/cmd/explore $(ARGS)
 
 sim.schedules = GOGC=400 GODEBUG=asyncpreemptoff=1 go test ./dispatcher/control -count=1 -v -timeout 0 -run '^TestSimulation$$' -runs 100000
 sim.failsafe = go test ./dispatcher/control -count=1 -v -timeout 0 -run '^TestSimulationOfFailsafe$$' -runs 5000
@@ -162,7 +162,7 @@ bench.wake = go test -tags full ./examples/outbox -run '^$$' -bench '^BenchmarkW
 bench.scheduler = mkdir -p tmp/scheduler-0.2.0 && \
 	git archive "$$(go run ./jepsen/internal/release/releases commit 0.2.0):dispatcher/scheduler" | \
 	tar -x -C tmp/scheduler-0.2.0 --exclude '*_test.go' && \
-	go run ./internal/schedbench/testdata/compare
+	go run ./internal/testing/schedbench/testdata/compare
 NODE_MODULES = npm ci --prefix cmd/weir/internal/console
 
 .PHONY: bench

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/dispatcher/session"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // idleAfter is how long a source must deliver no new commit before the dispatcher counts as caught up.

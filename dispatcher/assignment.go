@@ -8,8 +8,8 @@ import (
 
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/noderuntime"
-	"github.com/weir-project/weir/internal/shellword"
+	"github.com/weir-project/weir/internal/base/shellword"
+	"github.com/weir-project/weir/internal/core/noderuntime"
 )
 
 // assignment is what all parts of a worker share: the placement that it runs, and the status that it reports.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // A schema change must reach the sink after every row that precedes it in the source's log, and before every row that follows

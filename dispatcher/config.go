@@ -14,9 +14,9 @@ import (
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/internal/exitproof"
-	"github.com/weir-project/weir/internal/noderuntime"
+	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/core/exitproof"
+	"github.com/weir-project/weir/internal/core/noderuntime"
 )
 
 // Dialer connects a node to the leader. Each call must locate the current leader, and must return when its context is done

@@ -30,7 +30,7 @@
 //
 // # Reading the code
 //
-// Registration, the lease, orders and reports are in internal/noderuntime, which knows nothing about rows. workload.go plugs
+// Registration, the lease, orders and reports are in internal/core/noderuntime, which knows nothing about rows. workload.go plugs
 // replication into it. Then read worker.go for the life of a dispatcher and its parts, call.go for one fenced call to the sink,
 // write.go for the main loop, and barrier.go for schema changes and sync points.
 //

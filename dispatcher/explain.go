@@ -3,7 +3,7 @@ package dispatcher
 import (
 	"errors"
 
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // ExplainedError is a transient error of a source or sink that has its own reason code and a text for users. The dispatcher

@@ -19,7 +19,7 @@ import (
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/noderuntime/placement"
+	"github.com/weir-project/weir/internal/core/noderuntime/placement"
 )
 
 var errBroken = errors.New("stream is broken")

@@ -7,7 +7,7 @@ import (
 
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/shellword"
+	"github.com/weir-project/weir/internal/base/shellword"
 )
 
 // A sink can lose commits that it has acknowledged, for example in a failover to an asynchronous standby. It can also be

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/weir-project/weir/internal/labels"
-	"github.com/weir-project/weir/internal/noderuntime"
+	"github.com/weir-project/weir/internal/core/labels"
+	"github.com/weir-project/weir/internal/core/noderuntime"
 )
 
 // Node is a worker process that replicates rows. It registers with the cluster, keeps a session with the leader, and runs the

@@ -10,7 +10,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // After the cluster has been restored from a backup, it starts dispatchers at the positions of that backup. The source may have

@@ -23,7 +23,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/dispatcher/source/wal2json"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 	"github.com/weir-project/weir/jepsen/database"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/fence/clock"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // sinkConn is a worker's connection to its sink. It makes each call under the lease and the token of the latest claim (call.go), and

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // sourceConn opens the source for the batcher, and opens it again whenever the sink turns out to need other rows than those that have

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/dispatcher/session"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // Reasons why a running dispatcher is stalled although no call has failed.

@@ -7,8 +7,8 @@ import (
 	"sync"
 
 	"github.com/weir-project/weir/dispatcher/session"
-	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/internal/noderuntime"
+	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/core/noderuntime"
 )
 
 // Reason codes of placements that failed. A *StopError supplies its own.

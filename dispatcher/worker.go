@@ -7,8 +7,8 @@ import (
 
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/internal/noderuntime"
+	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/core/noderuntime"
 )
 
 // worker replicates one placement. It implements noderuntime.Runner.

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/fence/clock"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // A founder's configuration looks the same before its first start and after the loss of its volume. Its peers can tell the difference, but

@@ -13,8 +13,8 @@ import (
 
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
-	mtls "github.com/weir-project/weir/internal/identity"
+	"github.com/weir-project/weir/internal/base/advice"
+	mtls "github.com/weir-project/weir/internal/base/identity"
 )
 
 // Peer identifies a server of the cluster, possibly the local one.

@@ -13,7 +13,7 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // The data directory of a server:

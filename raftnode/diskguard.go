@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/weir-project/weir/fence/clock"
-	"github.com/weir-project/weir/internal/diskspace"
+	"github.com/weir-project/weir/internal/base/diskspace"
 )
 
 // fullRetry is the interval between attempts of a write that found the disk full.

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"sync"
 
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // FaultCause classifies a fatal server error.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/fsm/logcodec"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // IndexCode is the reason why the state at an index is unavailable.

@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // identityStore holds this server's identity, including the directory ids of its peers, and persists changes to it.

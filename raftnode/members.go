@@ -11,7 +11,7 @@ import (
 
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // Member is a server that is in the Raft configuration, or is joining or leaving it.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/fsm/logcodec"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // Offline provides read-only access to the data directory of a stopped server. It is not safe for concurrent use.

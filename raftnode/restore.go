@@ -16,7 +16,7 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/fsm/logcodec"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // lineage identifies a restore as MILLISECONDS-INDEX-RANDOM, so later restores sort higher. Logs of different lineages share

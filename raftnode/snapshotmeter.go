@@ -6,7 +6,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/weir-project/weir/fence/clock"
-	"github.com/weir-project/weir/internal/diskspace"
+	"github.com/weir-project/weir/internal/base/diskspace"
 )
 
 // snapshotMeter records the progress of snapshots for the watchdog, and releases the reserve if one finds the disk full.

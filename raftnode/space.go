@@ -10,7 +10,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/weir-project/weir/internal/diskspace"
+	"github.com/weir-project/weir/internal/base/diskspace"
 )
 
 // exhaustedChecks is the number of checks for which the disk must be full before the reserve is released without a failed

@@ -16,8 +16,8 @@ import (
 
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/dialer"
-	mtls "github.com/weir-project/weir/internal/identity"
+	"github.com/weir-project/weir/internal/base/dialer"
+	mtls "github.com/weir-project/weir/internal/base/identity"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/identity/identitytest"
+	"github.com/weir-project/weir/internal/base/identity/identitytest"
 )
 
 // trustingPeer accepts every hello, which leaves only the certificate check.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/internal/identity"
+	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/identity"
 )
 
 func (c Config) clientConfig(getenv func(string) string) (config client.Config, err error) {

@@ -9,8 +9,8 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/internal/noderuntime"
+	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/core/noderuntime"
 )
 
 // ErrCountMismatch matches the error of a process whose Config.Count differs from its group's count. Such a process would map keys

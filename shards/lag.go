@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 	"github.com/weir-project/weir/shards/internal/worker"
 )
 

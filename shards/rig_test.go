@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/api/weirv1"
-	_ "github.com/weir-project/weir/internal/oneprocessor"
+	_ "github.com/weir-project/weir/internal/testing/oneprocessor"
 	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/shardstest"
 )

@@ -15,8 +15,8 @@ import (
 	"github.com/weir-project/weir/api/internal/conns"
 	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/internal/dialer"
+	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/dialer"
 )
 
 // errNoStream is returned by NewStream. NodeDialer, Backup and Watch open their streams directly.

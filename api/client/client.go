@@ -14,8 +14,8 @@ import (
 	"github.com/weir-project/weir/api/internal/conns"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fence/clock"
-	"github.com/weir-project/weir/internal/identity"
-	"github.com/weir-project/weir/internal/identity/grpctls"
+	"github.com/weir-project/weir/internal/base/identity"
+	"github.com/weir-project/weir/internal/base/identity/grpctls"
 )
 
 // Config configures a Client. Zero fields take their defaults.

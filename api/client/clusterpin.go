@@ -12,7 +12,7 @@ import (
 
 	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/fence/clock"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 const (

@@ -15,10 +15,10 @@ import (
 	"github.com/weir-project/weir/api/internal/conns"
 	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/dispatcher/session"
-	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/internal/dialer"
-	"github.com/weir-project/weir/internal/errorcodes"
-	"github.com/weir-project/weir/internal/identity"
+	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/dialer"
+	"github.com/weir-project/weir/internal/base/errorcodes"
+	"github.com/weir-project/weir/internal/base/identity"
 )
 
 // Class is the outcome of an unsuccessful request.

@@ -21,7 +21,7 @@ import (
 	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/session"
-	"github.com/weir-project/weir/internal/dialer"
+	"github.com/weir-project/weir/internal/base/dialer"
 )
 
 // Open finds the leader and opens a session. The context bounds only the handshake; the stream lasts until it is closed or

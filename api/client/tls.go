@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"github.com/weir-project/weir/api/internal/outcome"
-	"github.com/weir-project/weir/internal/identity"
+	"github.com/weir-project/weir/internal/base/identity"
 )
 
 // TLSFiles are the paths of the cluster's CA bundle and of the client's certificate and key, as written by

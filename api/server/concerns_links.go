@@ -10,7 +10,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 const (

@@ -7,10 +7,10 @@ import (
 	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/shellword"
 	"github.com/weir-project/weir/internal/replication/health"
 	"github.com/weir-project/weir/internal/replication/taskreason"
-	"github.com/weir-project/weir/internal/shellword"
 )
 
 const reasonDrainBlocked = "DRAIN_BLOCKED"

@@ -3,7 +3,7 @@ package server
 import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 const reasonOtherCluster = "SERVER_IN_OTHER_CLUSTER"

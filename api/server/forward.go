@@ -21,8 +21,8 @@ import (
 	"github.com/weir-project/weir/api/internal/reach"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fence/clock"
-	"github.com/weir-project/weir/internal/identity"
-	"github.com/weir-project/weir/internal/shardkey"
+	"github.com/weir-project/weir/internal/base/identity"
+	"github.com/weir-project/weir/internal/core/shardkey"
 )
 
 // connectWait bounds a forwarded call's wait for a connection, to leave the caller time to try another server.

@@ -10,12 +10,13 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/scheduler"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/grouphealth"
+	"github.com/weir-project/weir/internal/core/liveness"
+	"github.com/weir-project/weir/internal/groups/grouphealth"
 )
 
 // contactSource is an optional extension of SoftState.
 type contactSource interface {
-	Contact(view *fsm.View, n *fsm.Node) (grouphealth.Contact, bool)
+	Contact(view *fsm.View, n *fsm.Node) (liveness.Contact, bool)
 }
 
 // GroupHealth returns the health of a group, as the API reports it. It is meant for the server's metrics.
@@ -29,7 +30,7 @@ func (s *Server) groupEvaluator(view *fsm.View, group fsm.Changefeed) *groupheal
 		in.Progress = s.config.Soft.Progress
 	}
 	if source, ok := s.config.Soft.(contactSource); ok {
-		in.Contact = func(n *fsm.Node) grouphealth.Contact {
+		in.Contact = func(n *fsm.Node) liveness.Contact {
 			contact, leading := source.Contact(view, n)
 			contact.Heard = contact.Heard || !leading
 			return contact

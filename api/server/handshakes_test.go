@@ -13,8 +13,8 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/internal/apitest"
 	"github.com/weir-project/weir/dispatcher/session"
-	"github.com/weir-project/weir/internal/identity"
-	"github.com/weir-project/weir/internal/identity/grpctls"
+	"github.com/weir-project/weir/internal/base/identity"
+	"github.com/weir-project/weir/internal/base/identity/grpctls"
 )
 
 // countingAgent returns a client of n1 that is configured with s1, and the number of its connections. wrap gets each with its number.

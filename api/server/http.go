@@ -7,7 +7,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/weir-project/weir/api/internal/gateway"
-	"github.com/weir-project/weir/internal/identity/grpctls"
+	"github.com/weir-project/weir/internal/base/identity/grpctls"
 )
 
 // HTTPConfig configures the HTTP/JSON API.

@@ -15,8 +15,8 @@ import (
 	"github.com/weir-project/weir/api/internal/bounds"
 	"github.com/weir-project/weir/api/internal/quota"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/internal/identity"
-	"github.com/weir-project/weir/internal/identity/grpctls"
+	"github.com/weir-project/weir/internal/base/identity"
+	"github.com/weir-project/weir/internal/base/identity/grpctls"
 )
 
 // Every call passes through this file before the interceptors see it, over gRPC and over HTTP:

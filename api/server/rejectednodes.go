@@ -15,12 +15,12 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/internal/errorcodes"
-	"github.com/weir-project/weir/internal/grouphealth"
-	"github.com/weir-project/weir/internal/identity"
-	"github.com/weir-project/weir/internal/redact"
-	"github.com/weir-project/weir/internal/shardkey"
+	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/errorcodes"
+	"github.com/weir-project/weir/internal/base/identity"
+	"github.com/weir-project/weir/internal/base/redact"
+	"github.com/weir-project/weir/internal/core/shardkey"
+	"github.com/weir-project/weir/internal/groups/grouphealth"
 )
 
 const reasonNodesRejected = "NODES_REJECTED"

@@ -18,8 +18,8 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/identity/grpctls"
-	"github.com/weir-project/weir/internal/identity/identitytest"
+	"github.com/weir-project/weir/internal/base/identity/grpctls"
+	"github.com/weir-project/weir/internal/base/identity/identitytest"
 )
 
 // behindBalancer returns a client that knows only a load balancer, which sends its connections to the backends in turn. The

@@ -12,7 +12,7 @@ import (
 	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/shardkey"
+	"github.com/weir-project/weir/internal/core/shardkey"
 )
 
 // ListShards implements weir.v1.

@@ -17,7 +17,7 @@ import (
 	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // wireError holds the contents of an error response.

@@ -13,7 +13,7 @@ import (
 	"github.com/weir-project/weir/api/internal/scope"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/identity"
+	"github.com/weir-project/weir/internal/base/identity"
 )
 
 // A team's certificate is that of an operator or a reader, limited to some groups. A call needs the permission of the unlimited role,

@@ -8,7 +8,7 @@ import (
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/identity"
+	"github.com/weir-project/weir/internal/base/identity"
 )
 
 // The groups of a team's certificate share a quota of shards, so that one team cannot use up max_dispatchers. The state machine

@@ -8,7 +8,7 @@ import (
 	"github.com/weir-project/weir/api/internal/host"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/featurelevel"
+	"github.com/weir-project/weir/internal/core/featurelevel"
 )
 
 // announcementWaitMS is how long an upgrade waits for a restarted server to announce its feature level.

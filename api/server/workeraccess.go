@@ -11,7 +11,7 @@ import (
 	"github.com/weir-project/weir/api/internal/quota"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/identity"
+	"github.com/weir-project/weir/internal/base/identity"
 )
 
 // All workers of a group share the certificate GROUP.worker.weir. It is deployed with an application, which may belong to another

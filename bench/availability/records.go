@@ -14,7 +14,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/weir-project/weir/internal/availability"
+	"github.com/weir-project/weir/internal/testing/availability"
 	"github.com/weir-project/weir/jepsen/cluster"
 )
 

@@ -18,7 +18,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/internal/identity"
+	"github.com/weir-project/weir/internal/base/identity"
 	"github.com/weir-project/weir/shards"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weir-project/weir/internal/identity"
+	"github.com/weir-project/weir/internal/base/identity"
 )
 
 // issueCertificates writes those of the servers, of the benchmark and of the fleet's groups. Both systems use the same kind.

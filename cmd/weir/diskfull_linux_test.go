@@ -20,7 +20,7 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/internal/diskspace"
+	"github.com/weir-project/weir/internal/base/diskspace"
 	"github.com/weir-project/weir/internal/testing/process"
 )
 

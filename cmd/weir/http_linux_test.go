@@ -22,7 +22,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
-	"github.com/weir-project/weir/internal/identity"
+	"github.com/weir-project/weir/internal/base/identity"
 	"github.com/weir-project/weir/internal/testing/doctest"
 	"github.com/weir-project/weir/internal/testing/process"
 )

@@ -12,11 +12,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/internal/identity"
-	"github.com/weir-project/weir/internal/identity/identitytest"
-	"github.com/weir-project/weir/internal/testenv"
+	"github.com/weir-project/weir/internal/base/identity"
+	"github.com/weir-project/weir/internal/base/identity/identitytest"
 	"github.com/weir-project/weir/internal/testing/doctest"
 	"github.com/weir-project/weir/internal/testing/process"
+	"github.com/weir-project/weir/internal/testing/testenv"
 )
 
 func needPrograms(t *testing.T, names ...string) {

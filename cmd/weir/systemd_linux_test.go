@@ -15,8 +15,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/internal/testenv"
 	"github.com/weir-project/weir/internal/testing/process"
+	"github.com/weir-project/weir/internal/testing/testenv"
 )
 
 // Each unit's command becomes ready without a leader, and only its main process sends notifications.

@@ -7,7 +7,7 @@ COPY . .
 ARG TARGETARCH
 ARG VERSION
 RUN CGO_ENABLED=0 GOARCH=$TARGETARCH go build -trimpath -o /weir \
-    -ldflags "-s -w -X github.com/weir-project/weir/internal/version.release=${VERSION:+v$VERSION}" ./cmd/weir
+    -ldflags "-s -w -X github.com/weir-project/weir/internal/base/version.release=${VERSION:+v$VERSION}" ./cmd/weir
 
 FROM debian:bookworm-slim
 # A new volume takes its owner from the directory that it is mounted on.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/grouphealth"
+	"github.com/weir-project/weir/internal/core/liveness"
 )
 
 // A worker's lease is long, so that its shards outlast an election. The leader cannot reassign them any sooner, but it need not
@@ -19,10 +19,10 @@ const (
 )
 
 // Contact says whether the leader hears a worker. It returns false if this server is not the leader.
-func (l *Leader) Contact(view *fsm.View, n *fsm.Node) (grouphealth.Contact, bool) {
+func (l *Leader) Contact(view *fsm.View, n *fsm.Node) (liveness.Contact, bool) {
 	r := l.current()
 	if r == nil {
-		return grouphealth.Contact{}, false
+		return liveness.Contact{}, false
 	}
 	c := r.contact(view, n, r.cfg.Clock.Now())
 	c.Requests = r.outliers.verdict(n.Incarnation)
@@ -32,7 +32,7 @@ func (l *Leader) Contact(view *fsm.View, n *fsm.Node) (grouphealth.Contact, bool
 	return c, true
 }
 
-func (r *leaderTerm) contact(view *fsm.View, n *fsm.Node, now clock.Reading) grouphealth.Contact {
+func (r *leaderTerm) contact(view *fsm.View, n *fsm.Node, now clock.Reading) liveness.Contact {
 	var info LeaseInfo
 	vanished := false
 	period := max(r.cfg.Timing.Heartbeat, workerHeartbeat)
@@ -41,7 +41,7 @@ func (r *leaderTerm) contact(view *fsm.View, n *fsm.Node, now clock.Reading) gro
 		period = max(period, c.heartbeatPeriod())
 		vanished = r.hasVanished(c, now)
 	}
-	c, limit := grouphealth.Contact{Heard: info.Heard, Silence: info.HeardAge}, missedHeartbeats*period
+	c, limit := liveness.Contact{Heard: info.Heard, Silence: info.HeardAge}, missedHeartbeats*period
 	if !info.Heard {
 		// A worker sends a heartbeat as soon as it has found the leader. It may have died long before this term.
 		registered := time.Duration(view.Meta().TimeMS-n.RegisteredMS) * time.Millisecond

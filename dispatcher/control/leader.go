@@ -9,7 +9,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/scheduler"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // Leader serves node sessions while its server is the Raft leader. All methods are safe for concurrent use.

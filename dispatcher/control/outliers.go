@@ -7,7 +7,7 @@ import (
 
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/outlier"
+	"github.com/weir-project/weir/internal/core/policy/outlier"
 )
 
 // outliers holds the leader's verdicts on the workers of services. Groups that report no traffic cost nothing here.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/failsafe"
+	"github.com/weir-project/weir/internal/groups/failsafe"
 	"github.com/weir-project/weir/internal/testing/testflag"
 )
 

@@ -9,8 +9,8 @@ import (
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/failsafe"
-	"github.com/weir-project/weir/internal/noderuntime/placement"
+	"github.com/weir-project/weir/internal/core/noderuntime/placement"
+	"github.com/weir-project/weir/internal/groups/failsafe"
 )
 
 // simNode is a node process with the real lease and placement table. Its dispatchers only start, write and stop.

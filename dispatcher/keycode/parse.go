@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // Parse encodes a key from user input in the format of [Describe]: 17, or a tuple such as (17,"a b"). types are the declared

@@ -2,7 +2,7 @@ package scheduler
 
 import (
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/crashpolicy"
+	"github.com/weir-project/weir/internal/core/policy/crashpolicy"
 )
 
 // rank orders the members of a pool as destinations for one dispatcher. It packs these criteria into an integer, most

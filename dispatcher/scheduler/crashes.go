@@ -2,7 +2,7 @@ package scheduler
 
 import (
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/crashpolicy"
+	"github.com/weir-project/weir/internal/core/policy/crashpolicy"
 )
 
 // Package crashpolicy decides which shards and workers may be causing crashes. This file and isolate.go act on that.

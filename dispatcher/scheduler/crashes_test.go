@@ -9,7 +9,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher/scheduler"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/crashpolicy"
+	"github.com/weir-project/weir/internal/core/policy/crashpolicy"
 )
 
 // Each test is the situation that needs one rule of the crash policy. fsm/mutants removes the rules in turn.
@@ -351,7 +351,6 @@ func TestAFailingShardTriesANewWorkerNext(t *testing.T) {
 }
 
 func isGone(n fsm.Node) bool { return n.Status != fsm.NodeStatusLive }
-
 
 func TestExplainSaysWhenAnIsolatedShardIsRetried(t *testing.T) {
 	w := newCrashWorld(t, 8, 3)

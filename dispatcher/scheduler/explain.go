@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/crashpolicy"
+	"github.com/weir-project/weir/internal/core/policy/crashpolicy"
 )
 
 // Explanation says why a dispatcher is on its node, or why it has none. Code is stable, and Text is a sentence for people.

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/crashpolicy"
+	"github.com/weir-project/weir/internal/core/policy/crashpolicy"
 )
 
 // A shard that kills its process takes the worker's other shards with it, for a lease each time. Once it is isolated, it is therefore

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/crashpolicy"
+	"github.com/weir-project/weir/internal/core/policy/crashpolicy"
 )
 
 // Plan is the result of one scheduling round.

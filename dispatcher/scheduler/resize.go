@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/warmup"
+	"github.com/weir-project/weir/internal/core/policy/warmup"
 )
 
 const (

@@ -3,7 +3,7 @@ package scheduler
 import (
 	"slices"
 
-	"github.com/weir-project/weir/internal/warmup"
+	"github.com/weir-project/weir/internal/core/policy/warmup"
 )
 
 // A move stops a dispatcher that works before it is known to work at the destination. This file limits the harm that a broken

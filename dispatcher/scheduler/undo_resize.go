@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/crashpolicy"
+	"github.com/weir-project/weir/internal/core/policy/crashpolicy"
 )
 
 // A resize replaces only working shards, so that a broken one cannot take other keys with it. But a shard may be broken because of its

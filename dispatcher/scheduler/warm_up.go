@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/warmup"
+	"github.com/weir-project/weir/internal/core/policy/warmup"
 )
 
 // A warm-up interrupts nothing, but the handover after it does. From level 6 on, the scheduler decides on both:

@@ -17,7 +17,7 @@ package session
 
 import (
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // Protocol is the version of these messages. It is sent in Registration and Hello.

@@ -3,8 +3,8 @@ package mutants
 // policyMutants remove each rule of the policy for errors and crashes. The test that fails is the situation which needs that rule.
 func policyMutants() (all []leaseMutant) {
 	const (
-		losses, strikes  = "internal/crashpolicy/losses.go", "internal/crashpolicy/strikes.go"
-		waits, probation = "internal/crashpolicy/waits.go", "internal/crashpolicy/probation.go"
+		losses, strikes  = "internal/core/policy/crashpolicy/losses.go", "internal/core/policy/crashpolicy/strikes.go"
+		waits, probation = "internal/core/policy/crashpolicy/waits.go", "internal/core/policy/crashpolicy/probation.go"
 		choose, isolate  = "dispatcher/scheduler/choose.go", "dispatcher/scheduler/isolate.go"
 		errors, suspects = "dispatcher/scheduler/shard_errors.go", "dispatcher/scheduler/peer_comparison.go"
 		failures         = "dispatcher/scheduler/failures.go"

@@ -237,7 +237,7 @@ func expiryMutants() []leaseMutant {
 
 // orderMutants revive an ended placement.
 func orderMutants() []leaseMutant {
-	const file = "internal/noderuntime/placement/table.go"
+	const file = "internal/core/noderuntime/placement/table.go"
 	return []leaseMutant{
 		{
 			mutant: mutant{

@@ -20,9 +20,9 @@ import (
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/identity"
-	"github.com/weir-project/weir/internal/identity/grpctls"
-	"github.com/weir-project/weir/internal/version"
+	"github.com/weir-project/weir/internal/base/identity"
+	"github.com/weir-project/weir/internal/base/identity/grpctls"
+	"github.com/weir-project/weir/internal/base/version"
 	"github.com/weir-project/weir/raftnode"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/scheduler"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/grouphealth"
+	"github.com/weir-project/weir/internal/core/liveness"
 	"github.com/weir-project/weir/internal/replication/health"
 	"github.com/weir-project/weir/internal/replication/inspection"
 )
@@ -47,7 +47,7 @@ func (s softState) GroupRate(view *fsm.View, group fsm.ChangefeedID) (uint64, bo
 }
 
 // Contact tells the API server which workers the leader hears.
-func (s softState) Contact(view *fsm.View, n *fsm.Node) (grouphealth.Contact, bool) {
+func (s softState) Contact(view *fsm.View, n *fsm.Node) (liveness.Contact, bool) {
 	return s.leader.Contact(view, n)
 }
 

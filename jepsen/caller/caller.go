@@ -7,9 +7,9 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/jepsen/history"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
 // Caller is one client of a workload. It sends requests, retries them, and records each in the history. It is not safe for

@@ -19,7 +19,7 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
-	_ "github.com/weir-project/weir/internal/oneprocessor"
+	_ "github.com/weir-project/weir/internal/testing/oneprocessor"
 	"github.com/weir-project/weir/jepsen/caller"
 	"github.com/weir-project/weir/jepsen/history"
 )

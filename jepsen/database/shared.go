@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/weir-project/weir/internal/testenv"
+	"github.com/weir-project/weir/internal/testing/testenv"
 )
 
 // shared starts each kind once; its server ends with the process.

@@ -11,9 +11,9 @@ import (
 	"regexp"
 	"time"
 
-	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/internal/pki"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
 // reloadTime is how soon weir promises to reload its TLS files.

@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/cluster"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
 // maxFlips is the most bits that one fault flips. Much of a log file is free pages, so a single flip would usually miss.

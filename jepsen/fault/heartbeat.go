@@ -8,9 +8,9 @@ import (
 	"os"
 	"time"
 
-	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/history"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
 // lastHeartbeat returns the time of an agent's latest heartbeat, computed from the lease deadline in its log. If the agent logs

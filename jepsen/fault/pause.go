@@ -13,10 +13,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/history"
 	"github.com/weir-project/weir/jepsen/hosts"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
 // pauseKinds returns the faults that pause a process or limit its resources.

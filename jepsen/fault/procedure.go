@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/jepsen/cluster"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
 // ErrViolation reports that the cluster did something during a procedure that it must never do.

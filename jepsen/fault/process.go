@@ -8,8 +8,8 @@ import (
 	"os"
 	"time"
 
-	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/cluster"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
 // killKinds returns the faults that stop and restart processes.

@@ -11,8 +11,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/cluster"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
 // The API does not report how a server caught up, so the fault looks for these lines, which hashicorp/raft logs.

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/jepsen/cluster"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
 // ErrRestartFailed reports a server that exits instead of starting from its own data directory.

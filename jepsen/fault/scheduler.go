@@ -11,9 +11,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/history"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
 // Scheduler injects and heals faults on a seeded schedule. In Jepsen's terms it is the nemesis.

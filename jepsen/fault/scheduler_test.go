@@ -14,10 +14,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	_ "github.com/weir-project/weir/internal/oneprocessor"
-	"github.com/weir-project/weir/jepsen/internal/sleep"
+	_ "github.com/weir-project/weir/internal/testing/oneprocessor"
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/history"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
 // offlineScheduler returns a scheduler whose cluster is never started.

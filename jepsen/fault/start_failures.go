@@ -5,9 +5,9 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/hosts"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
 // delayedStartFailures makes dispatcher starts fail and delays the agent's reports, so that the leader retransmits its

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/cluster"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
 // awaitTraced waits until a process is traced. An exit counts as success, since the injected error can cause it.

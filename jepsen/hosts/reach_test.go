@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/internal/testenv"
+	"github.com/weir-project/weir/internal/testing/testenv"
 	"github.com/weir-project/weir/jepsen/hosts"
 	"github.com/weir-project/weir/jepsen/link"
 )

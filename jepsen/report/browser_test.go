@@ -16,7 +16,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/internal/testenv"
+	"github.com/weir-project/weir/internal/testing/testenv"
 )
 
 // browser finds a headless browser.

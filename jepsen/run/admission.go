@@ -9,13 +9,13 @@ import (
 	"sync"
 	"time"
 
-	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/jepsen/caller"
 	"github.com/weir-project/weir/jepsen/changelog"
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/fault"
 	"github.com/weir-project/weir/jepsen/history"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/workload"
 )
 

@@ -11,7 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/jepsen/caller"
 	"github.com/weir-project/weir/jepsen/changelog"
@@ -19,6 +18,7 @@ import (
 	"github.com/weir-project/weir/jepsen/evidence"
 	"github.com/weir-project/weir/jepsen/fault"
 	"github.com/weir-project/weir/jepsen/history"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
 // AdmitRace races an Add against a Move for an absent dispatcher through two servers, and kills the leader during a third of the

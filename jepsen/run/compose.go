@@ -10,11 +10,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/fault"
 	"github.com/weir-project/weir/jepsen/history"
 	"github.com/weir-project/weir/jepsen/internal/jsonfile"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
 // Setting describes a composed run and is stored as run.json. Times are CLOCK_BOOTTIME in nanoseconds.

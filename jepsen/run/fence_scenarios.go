@@ -8,13 +8,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/jepsen/checker"
 	"github.com/weir-project/weir/jepsen/database"
 	"github.com/weir-project/weir/jepsen/evidence"
 	"github.com/weir-project/weir/jepsen/fault"
 	"github.com/weir-project/weir/jepsen/history"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/network"
 )
 

@@ -11,7 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/jepsen/changelog"
 	"github.com/weir-project/weir/jepsen/checker"
@@ -19,6 +18,7 @@ import (
 	"github.com/weir-project/weir/jepsen/fault"
 	"github.com/weir-project/weir/jepsen/history"
 	"github.com/weir-project/weir/jepsen/internal/jsonfile"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/workload"
 )
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
 // churnTables adds and drops tables while the changefeed lags behind their schema changes.

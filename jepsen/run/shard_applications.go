@@ -8,9 +8,9 @@ import (
 	"os"
 	"time"
 
-	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/fault"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
 // applicationKinds returns the ways in which an application misbehaves on many workers at once. The servers are healthy meanwhile,

@@ -14,12 +14,12 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/jepsen/caller"
 	"github.com/weir-project/weir/jepsen/checker"
 	"github.com/weir-project/weir/jepsen/internal/jsonfile"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
 const streamsFile = "streams.jsonl"

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/fault"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
 // supervise restarts processes that exit on their own.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/evidence"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
 // events returns the fault triggers.

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/jepsen/caller"
 	"github.com/weir-project/weir/jepsen/changelog"
@@ -16,6 +15,7 @@ import (
 	"github.com/weir-project/weir/jepsen/fault"
 	"github.com/weir-project/weir/jepsen/history"
 	"github.com/weir-project/weir/jepsen/internal/jsonfile"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
 const (

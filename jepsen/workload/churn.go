@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/caller"
 	"github.com/weir-project/weir/jepsen/history"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
 // Churner removes the dispatchers of some tables, in races with moves and cancels. It then drops each table and adds it again.

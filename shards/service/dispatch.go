@@ -5,7 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/weir-project/weir/internal/shardkey"
+	"github.com/weir-project/weir/internal/core/shardkey"
 )
 
 // dispatch admits requests to the shards of one service.
@@ -14,7 +14,7 @@ type dispatch struct {
 	// nests is set once this worker has received a call from within a request, which may be that of another group.
 	nests atomic.Bool
 
-	mu      sync.RWMutex
+	mu         sync.RWMutex
 	ownerships shardkey.Index[*ownership]
 }
 

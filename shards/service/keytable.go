@@ -17,8 +17,8 @@ import (
 type keyTable[V any] struct {
 	Keyed[V]
 
-	ownership  *ownership
-	crowded chan struct{} // signalled when there are more than MaxKeys entries
+	ownership *ownership
+	crowded   chan struct{} // signalled when there are more than MaxKeys entries
 
 	mu      sync.Mutex
 	entries map[string]*keyEntry[V]

@@ -14,9 +14,9 @@ import (
 
 // ownership holds the state with which this worker serves one shard under one token.
 type ownership struct {
-	dispatch  *dispatch
-	shard *shards.Shard
-	owned any // the *Owned that users see
+	dispatch *dispatch
+	shard    *shards.Shard
+	owned    any // the *Owned that users see
 
 	stopping context.Context //nolint:containedctx // it marks a point in the shard's life, and belongs to no call
 	stop     context.CancelCauseFunc

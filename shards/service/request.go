@@ -11,9 +11,9 @@ import (
 type request struct {
 	requestContext
 
-	ownership  *ownership
-	key     string
-	nesting nesting
+	ownership *ownership
+	key       string
+	nesting   nesting
 	// late means that it was admitted while the shard was stopping. flushing marks the context of Config.Flush.
 	late, flushing bool
 	// hasCaller is false for background work and for the messages of a stream.

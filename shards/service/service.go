@@ -42,9 +42,9 @@ func NoCatchUp[T any](context.Context, *shards.Shard, T) error { return nil }
 
 // Service is a worker that serves requests. It is safe for concurrent use.
 type Service[T any] struct {
-	config  Config[T]
+	config    Config[T]
 	forwarder *forwarder
-	dispatch    *dispatch
+	dispatch  *dispatch
 	// unflushed is the latest failure of a flush, and failedFlushes their number.
 	unflushed     atomic.Pointer[worker.FlushError]
 	failedFlushes atomic.Int64

@@ -38,7 +38,7 @@ type claim struct {
 	owner atomic.Pointer[sqlfence.Owner] // nil until the claim is complete
 
 	outage, rollbacks failedCalls
-	runners runners
+	runners           runners
 }
 
 func claimOf(db *sql.DB, shard *worker.Shard) *claim {

@@ -19,7 +19,7 @@ import (
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fence/clock"
-	_ "github.com/weir-project/weir/internal/oneprocessor"
+	_ "github.com/weir-project/weir/internal/testing/oneprocessor"
 	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/internal/sqlfence"
 	"github.com/weir-project/weir/shards/internal/worker"

@@ -15,7 +15,7 @@ import (
 
 	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // Kind identifies the cause of an [Error].

@@ -7,7 +7,7 @@ import (
 
 	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 	"github.com/weir-project/weir/internal/replication/taskreason"
 )
 

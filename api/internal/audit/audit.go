@@ -16,8 +16,8 @@ import (
 	"golang.org/x/time/rate"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/weir-project/weir/internal/identity"
-	"github.com/weir-project/weir/internal/redact"
+	"github.com/weir-project/weir/internal/base/identity"
+	"github.com/weir-project/weir/internal/base/redact"
 )
 
 // OK is the result of a call that has succeeded.

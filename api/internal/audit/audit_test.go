@@ -14,7 +14,7 @@ import (
 
 	"github.com/weir-project/weir/api/internal/audit"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/internal/identity"
+	"github.com/weir-project/weir/internal/base/identity"
 )
 
 func TestAFloodIsCountedAndHidesNoChange(t *testing.T) {

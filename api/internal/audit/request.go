@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/weir-project/weir/internal/redact"
+	"github.com/weir-project/weir/internal/base/redact"
 )
 
 // limits bound the description of a request, and the work for it: its bytes, those of one value, and the items of a list.

@@ -12,8 +12,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/weir-project/weir/api/internal/apierror"
-	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/internal/redact"
+	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/redact"
 )
 
 // Limits of a whole message. A value is a string, a nested message or an element of a list.

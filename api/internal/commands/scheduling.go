@@ -5,7 +5,7 @@ import (
 	"github.com/weir-project/weir/api/internal/nodewire"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/labels"
+	"github.com/weir-project/weir/internal/core/labels"
 )
 
 func configureNode(view *fsm.View, req *weirv1.ConfigureNodeRequest) (fsm.Command, error) {

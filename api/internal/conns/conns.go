@@ -18,8 +18,8 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/keepalive"
 
-	"github.com/weir-project/weir/internal/dialer"
-	"github.com/weir-project/weir/internal/identity/grpctls"
+	"github.com/weir-project/weir/internal/base/dialer"
+	"github.com/weir-project/weir/internal/base/identity/grpctls"
 )
 
 // MaxMessage is the largest message that a client accepts, in bytes.

@@ -6,8 +6,8 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/weir-project/weir/internal/identity"
-	"github.com/weir-project/weir/internal/identity/grpctls"
+	"github.com/weir-project/weir/internal/base/identity"
+	"github.com/weir-project/weir/internal/base/identity/grpctls"
 )
 
 // checkBrowser rejects requests that another site's page makes through a user's browser. The browser can reach loopback, and

@@ -10,9 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/api/internal/gateway"
-	"github.com/weir-project/weir/internal/identity"
-	"github.com/weir-project/weir/internal/identity/grpctls"
-	"github.com/weir-project/weir/internal/identity/identitytest"
+	"github.com/weir-project/weir/internal/base/identity"
+	"github.com/weir-project/weir/internal/base/identity/grpctls"
+	"github.com/weir-project/weir/internal/base/identity/identitytest"
 )
 
 // withTLSFixture also passes a function that connects with the certificate NAME.ROLE.

@@ -23,7 +23,7 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"github.com/weir-project/weir/api/internal/bounds"
-	"github.com/weir-project/weir/internal/identity/grpctls"
+	"github.com/weir-project/weir/internal/base/identity/grpctls"
 )
 
 // openAPI is written by protoc-gen-openapi; see `make generate`.

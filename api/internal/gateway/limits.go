@@ -12,7 +12,7 @@ import (
 
 	"github.com/weir-project/weir/api/internal/bounds"
 	"github.com/weir-project/weir/api/internal/outcome"
-	"github.com/weir-project/weir/internal/identity/grpctls"
+	"github.com/weir-project/weir/internal/base/identity/grpctls"
 )
 
 // Limits of one request. docs/reference/http.md lists all limits.

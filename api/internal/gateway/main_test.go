@@ -23,8 +23,8 @@ import (
 
 	"github.com/weir-project/weir/api/internal/gateway"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/internal/identity/grpctls"
-	_ "github.com/weir-project/weir/internal/oneprocessor"
+	"github.com/weir-project/weir/internal/base/identity/grpctls"
+	_ "github.com/weir-project/weir/internal/testing/oneprocessor"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -27,8 +27,8 @@ import (
 	"github.com/weir-project/weir/api/server"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/identity/grpctls"
-	"github.com/weir-project/weir/internal/identity/identitytest"
+	"github.com/weir-project/weir/internal/base/identity/grpctls"
+	"github.com/weir-project/weir/internal/base/identity/identitytest"
 )
 
 // cluster has three servers with TLS, led by s1, and an agent whose tasks succeed unless they name brokenURI. Its changefeed

@@ -8,8 +8,8 @@ import (
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/internal/commandtext"
+	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/core/commandtext"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/dispatcher/scheduler"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/internal/grouphealth"
+	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/groups/grouphealth"
 )
 
 // outcomesOf returns the events of the placements, operators and barriers that have ended in a range of entries. The state

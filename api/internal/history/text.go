@@ -7,7 +7,7 @@ import (
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/redact"
+	"github.com/weir-project/weir/internal/base/redact"
 )
 
 // Size limits of an event's fields, in bytes.

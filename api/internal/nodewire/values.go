@@ -3,8 +3,8 @@ package nodewire
 import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/internal/position"
+	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/core/position"
 )
 
 // FromPosition is [position.Encode].

@@ -3,8 +3,8 @@ package outcome
 import (
 	"strings"
 
-	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/internal/errorcodes"
+	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/errorcodes"
 )
 
 // These facts hold the parts of an error's message.

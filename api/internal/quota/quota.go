@@ -17,7 +17,7 @@ import (
 	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/internal/bounds"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/identity"
+	"github.com/weir-project/weir/internal/base/identity"
 )
 
 // Kind is a kind of call. Each has its own limit, so that long calls cannot keep short ones out.

@@ -16,10 +16,10 @@ import (
 
 	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/internal/quota"
-	"github.com/weir-project/weir/internal/identity"
-	"github.com/weir-project/weir/internal/identity/grpctls"
-	"github.com/weir-project/weir/internal/identity/identitytest"
-	_ "github.com/weir-project/weir/internal/oneprocessor"
+	"github.com/weir-project/weir/internal/base/identity"
+	"github.com/weir-project/weir/internal/base/identity/grpctls"
+	"github.com/weir-project/weir/internal/base/identity/identitytest"
+	_ "github.com/weir-project/weir/internal/testing/oneprocessor"
 )
 
 func worker(group string) identity.Identity {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/weir-project/weir/api/internal/bounds"
 	"github.com/weir-project/weir/fence/clock"
-	"github.com/weir-project/weir/internal/identity"
+	"github.com/weir-project/weir/internal/base/identity"
 )
 
 // gRPC buffers what a client sends before any handler can reject it, and even a rejection takes time. The only way to bound that is to

@@ -6,7 +6,7 @@ import (
 	"github.com/weir-project/weir/api/internal/nodewire"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/labels"
+	"github.com/weir-project/weir/internal/core/labels"
 )
 
 // Changefeed renders a changefeed without its health.

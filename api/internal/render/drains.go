@@ -2,7 +2,7 @@ package render
 
 import (
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // DrainChecker finds out what blocks the drains of one view. Whether some other node can take a changefeed is the same question for

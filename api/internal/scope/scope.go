@@ -8,7 +8,7 @@ import (
 
 	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/identity"
+	"github.com/weir-project/weir/internal/base/identity"
 )
 
 // Scope is the part of a cluster that a caller may see. The zero Scope is the whole cluster.

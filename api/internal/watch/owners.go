@@ -12,7 +12,7 @@ import (
 	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/crashpolicy"
+	"github.com/weir-project/weir/internal/core/policy/crashpolicy"
 )
 
 // A router needs a group's current owners, and not every step that led to them. A watch of owners therefore uses neither the replay

@@ -6,7 +6,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 	"github.com/weir-project/weir/internal/replication/replica"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 	"github.com/weir-project/weir/internal/replication/replica"
 )
 

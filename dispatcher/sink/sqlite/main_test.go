@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/dispatcher"
-	_ "github.com/weir-project/weir/internal/oneprocessor"
 	"github.com/weir-project/weir/internal/replication/sinktest"
+	_ "github.com/weir-project/weir/internal/testing/oneprocessor"
 )
 
 // roleHold is a process that holds the write lock until it is killed.

@@ -11,9 +11,9 @@ import (
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/shellword"
 	"github.com/weir-project/weir/internal/replication/inspection"
 	"github.com/weir-project/weir/internal/replication/preflight"
-	"github.com/weir-project/weir/internal/shellword"
 )
 
 // Someone may drop or alter the anchor, the publication or the event triggers while a changefeed exists. Readers would

@@ -11,7 +11,7 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 	"github.com/weir-project/weir/internal/replication/changelog"
 	"github.com/weir-project/weir/internal/replication/tablepattern"
 )

@@ -20,7 +20,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/sink/sqlite"
 	pgsource "github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/dispatcher/source/wal2json"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 	"github.com/weir-project/weir/internal/replication/libpq"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // barrierStallMS is how long a barrier may be open before it counts as stalled, unless its deadline is shorter.

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/internal/shellword"
+	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/shellword"
 )
 
 // patienceMS is how long a problem that can end by itself may last before it needs a person.

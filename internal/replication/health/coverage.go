@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/shellword"
+	"github.com/weir-project/weir/internal/base/shellword"
 )
 
 // Uncovered describes a table that has a key range without a dispatcher, and the remedy. It returns "" for any other table. Only

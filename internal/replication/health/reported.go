@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"strings"
 
-	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/internal/errorcodes"
+	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/errorcodes"
 )
 
 // explain takes the cause, the next step and the statement from a message that goes with c.Reason. otherwise is the next step if

@@ -2,7 +2,7 @@ package health
 
 import (
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // excludedByRules returns a finding if a pin or the required labels leave no node for an absent dispatcher.

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 	"github.com/weir-project/weir/internal/replication/inspection"
 )
 

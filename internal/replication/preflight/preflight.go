@@ -5,7 +5,7 @@ package preflight
 import (
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // Problem is one finding of a check.

@@ -9,7 +9,7 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/fence/sqltoken"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // A batch is written in one transaction, which also checks the fencing token and stores the resume position. There are

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // Blocker is the session whose lock a call is waiting for. Fields that the sink's user may not read are zero. It has no query

@@ -9,7 +9,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/fence/clock"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // A server's lock timeout does not say who holds the lock, and a schema change repeats its attempts without ever returning an

@@ -9,7 +9,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/fence/sqltoken"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // A migration is the barrier of one source transaction that changes tables, as pgoutput delivers it. It has one

@@ -7,8 +7,8 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/fence/sqltoken"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/internal/shellword"
+	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/shellword"
 )
 
 // A copy, a reset or a drop destroys a table's rows, so the sink must know whether they are this changefeed's or the

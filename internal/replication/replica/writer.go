@@ -10,7 +10,7 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fence/sqltoken"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // triggerPrefix starts the pseudo-table names that trigger dispatchers claim. It is reserved, so no replica collides with

@@ -13,13 +13,13 @@ import (
 	"github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/shellword"
 	"github.com/weir-project/weir/internal/replication/catalog"
 	"github.com/weir-project/weir/internal/replication/feeduri"
 	"github.com/weir-project/weir/internal/replication/preflight"
 	"github.com/weir-project/weir/internal/replication/taskreason"
 	"github.com/weir-project/weir/internal/replication/tasks/reconcile"
 	"github.com/weir-project/weir/internal/replication/verify"
-	"github.com/weir-project/weir/internal/shellword"
 )
 
 // probeBudget bounds the time that one reconciliation spends on rows, and probePatience how long each table waits for the sink.

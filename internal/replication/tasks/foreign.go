@@ -8,9 +8,9 @@ import (
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/source/postgres"
+	"github.com/weir-project/weir/internal/base/shellword"
 	"github.com/weir-project/weir/internal/replication/preflight"
 	"github.com/weir-project/weir/internal/replication/slotname"
-	"github.com/weir-project/weir/internal/shellword"
 )
 
 // checkForeignReverse looks for a changefeed of another cluster that runs in the opposite direction. The leader does not know

@@ -10,10 +10,10 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 	pgsink "github.com/weir-project/weir/dispatcher/sink/postgres"
 	"github.com/weir-project/weir/dispatcher/source/postgres"
+	"github.com/weir-project/weir/internal/base/shellword"
 	"github.com/weir-project/weir/internal/replication/feeduri"
 	"github.com/weir-project/weir/internal/replication/preflight"
 	"github.com/weir-project/weir/internal/replication/tablepattern"
-	"github.com/weir-project/weir/internal/shellword"
 )
 
 // ReasonCycle rejects a changefeed whose changes other changefeeds would carry back to its source.

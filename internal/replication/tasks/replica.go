@@ -7,9 +7,9 @@ import (
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/position"
+	"github.com/weir-project/weir/internal/base/shellword"
+	"github.com/weir-project/weir/internal/core/position"
 	"github.com/weir-project/weir/internal/replication/preflight"
-	"github.com/weir-project/weir/internal/shellword"
 )
 
 // ReasonNotReplica rejects a new sink that lacks what the changefeed has written to its current one.

@@ -10,10 +10,10 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/shellword"
 	"github.com/weir-project/weir/internal/replication/preflight"
 	"github.com/weir-project/weir/internal/replication/tablepattern"
-	"github.com/weir-project/weir/internal/shellword"
 )
 
 // chunkSchema is where TimescaleDB creates the children of a hypertable.

@@ -17,7 +17,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/dispatcher/source/wal2json"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/position"
+	"github.com/weir-project/weir/internal/core/position"
 	"github.com/weir-project/weir/internal/replication/taskreason"
 )
 

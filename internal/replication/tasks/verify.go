@@ -10,7 +10,7 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/dispatcher/source/postgres"
-	"github.com/weir-project/weir/internal/position"
+	"github.com/weir-project/weir/internal/core/position"
 	"github.com/weir-project/weir/internal/replication/taskreason"
 	"github.com/weir-project/weir/internal/replication/verify"
 )

@@ -17,8 +17,8 @@ import (
 	"github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/internal/capability"
+	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/core/capability"
 	"github.com/weir-project/weir/internal/replication/taskreason"
 )
 

@@ -13,8 +13,8 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fsm"
-	_ "github.com/weir-project/weir/internal/oneprocessor" // every user of this package runs under synctest
 	"github.com/weir-project/weir/internal/plane"
+	_ "github.com/weir-project/weir/internal/testing/oneprocessor" // every user of this package runs under synctest
 	"github.com/weir-project/weir/raftnode"
 )
 

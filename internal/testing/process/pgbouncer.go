@@ -13,7 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/internal/testenv"
+	"github.com/weir-project/weir/internal/testing/testenv"
 )
 
 // PgBouncer starts that pooler in front of a PostgreSQL server on loopback, and returns its port. Each setting is a line of its

@@ -17,8 +17,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
 const (

@@ -16,8 +16,8 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/internal/testenv"
 	"github.com/weir-project/weir/internal/testing/process"
+	"github.com/weir-project/weir/internal/testing/testenv"
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/internal/python"
 )

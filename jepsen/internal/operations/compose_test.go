@@ -15,7 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/internal/shellword"
+	"github.com/weir-project/weir/internal/base/shellword"
 	"github.com/weir-project/weir/jepsen/database"
 	"github.com/weir-project/weir/jepsen/link"
 )

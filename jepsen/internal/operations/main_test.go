@@ -16,8 +16,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/internal/testenv"
 	"github.com/weir-project/weir/internal/testing/process"
+	"github.com/weir-project/weir/internal/testing/testenv"
 	"github.com/weir-project/weir/jepsen/hosts"
 	"github.com/weir-project/weir/jepsen/internal/release"
 	"github.com/weir-project/weir/jepsen/internal/upgrade/shardworker"

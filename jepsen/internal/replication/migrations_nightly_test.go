@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/internal/testenv"
+	"github.com/weir-project/weir/internal/testing/testenv"
 )
 
 // pg_repack cannot be recorded: it swaps files through its extension.

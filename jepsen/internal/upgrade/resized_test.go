@@ -15,8 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/internal/testenv"
 	"github.com/weir-project/weir/internal/testing/process"
+	"github.com/weir-project/weir/internal/testing/testenv"
 	"github.com/weir-project/weir/jepsen/internal/python"
 	"github.com/weir-project/weir/jepsen/internal/upgrade/shardworker"
 )

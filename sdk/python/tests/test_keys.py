@@ -45,7 +45,7 @@ def test_errors_can_cross_processes():
 
 
 def test_the_version_is_that_of_the_release():
-    assert weir.__version__ == (ROOT / "internal/version/VERSION").read_text().strip().replace("-dev", ".dev0")
+    assert weir.__version__ == (ROOT / "internal/base/version/VERSION").read_text().strip().replace("-dev", ".dev0")
 
 
 @pytest.mark.parametrize("settings", [{"lease": 60}, {"count": -1}, {"servers": "a:1"}, {"max_write": 9}])

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/weir-project/weir/internal/noderuntime"
+	"github.com/weir-project/weir/internal/core/noderuntime"
 )
 
 // census counts a worker's handlers, including those that outlast their incarnation.

@@ -9,7 +9,7 @@ import (
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/noderuntime"
+	"github.com/weir-project/weir/internal/core/noderuntime"
 )
 
 // Store has the functions of shards.Failsafe.

@@ -11,9 +11,9 @@ import (
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/internal/failsafe"
-	"github.com/weir-project/weir/internal/noderuntime"
+	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/core/noderuntime"
+	"github.com/weir-project/weir/internal/groups/failsafe"
 )
 
 // runner calls the handler of one placement, and turns its result into the final report.

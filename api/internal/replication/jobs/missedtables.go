@@ -8,9 +8,9 @@ import (
 	"github.com/weir-project/weir/api/internal/replication/reconciler"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/shellword"
 	"github.com/weir-project/weir/internal/replication/feeduri"
 	"github.com/weir-project/weir/internal/replication/taskreason"
-	"github.com/weir-project/weir/internal/shellword"
 )
 
 // tablesPerCommand keeps an addition below the size limit of a command.

@@ -12,7 +12,7 @@ import (
 	"github.com/weir-project/weir/api/internal/replication/taskboard"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/capability"
+	"github.com/weir-project/weir/internal/core/capability"
 	"github.com/weir-project/weir/internal/replication/inspection"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/capability"
+	"github.com/weir-project/weir/internal/core/capability"
 )
 
 // Poll serves PollTasks. It waits up to [PollHold] until the agent has a task to start or to cancel.

@@ -12,10 +12,10 @@ import (
 	"github.com/weir-project/weir/api/internal/host"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/internal/capability"
+	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/shellword"
+	"github.com/weir-project/weir/internal/core/capability"
 	"github.com/weir-project/weir/internal/replication/taskreason"
-	"github.com/weir-project/weir/internal/shellword"
 )
 
 // Run is [Board.RunIf] without a precondition.

@@ -16,7 +16,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/internal/availability"
+	"github.com/weir-project/weir/internal/testing/availability"
 	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/service"
 )

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/internal/availability"
+	"github.com/weir-project/weir/internal/testing/availability"
 	"github.com/weir-project/weir/internal/testing/testflag"
 )
 

@@ -3,7 +3,7 @@ package bubble
 import (
 	"slices"
 
-	"github.com/weir-project/weir/internal/availability"
+	"github.com/weir-project/weir/internal/testing/availability"
 )
 
 // A random world that misses the usual bounds is checked against the longer ones for coinciding faults. Any run of worlds

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/crashpolicy"
+	"github.com/weir-project/weir/internal/core/policy/crashpolicy"
 )
 
 // noteEvidence adds the changes of the crash policy's conclusions to the timeline, because they explain most placements.

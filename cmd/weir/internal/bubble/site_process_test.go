@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/fence/clock"
-	"github.com/weir-project/weir/internal/availability"
+	"github.com/weir-project/weir/internal/testing/availability"
 	"github.com/weir-project/weir/shards"
 )
 

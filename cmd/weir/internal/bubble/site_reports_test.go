@@ -10,8 +10,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/weir-project/weir/cmd/weir/internal/serve"
-	"github.com/weir-project/weir/internal/availability"
-	"github.com/weir-project/weir/internal/grouphealth"
+	"github.com/weir-project/weir/internal/groups/grouphealth"
+	"github.com/weir-project/weir/internal/testing/availability"
 )
 
 // sample asks the API and scrapes the leader's metrics. Both can block while there is no leader, so the agenda does not wait.

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/internal/availability"
+	"github.com/weir-project/weir/internal/testing/availability"
 	"github.com/weir-project/weir/internal/testing/testflag"
 	"github.com/weir-project/weir/shards"
 )

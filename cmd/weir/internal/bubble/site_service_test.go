@@ -14,7 +14,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/weir-project/weir/internal/availability"
+	"github.com/weir-project/weir/internal/testing/availability"
 	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/service"
 )

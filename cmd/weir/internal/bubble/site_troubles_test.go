@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/weir-project/weir/internal/availability"
+	"github.com/weir-project/weir/internal/testing/availability"
 	"github.com/weir-project/weir/internal/testing/cluster"
 )
 

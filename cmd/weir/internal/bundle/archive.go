@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/cmd/weir/internal/terminal"
-	"github.com/weir-project/weir/internal/redact"
+	"github.com/weir-project/weir/internal/base/redact"
 )
 
 // MaxFile bounds each file that is read into a bundle.

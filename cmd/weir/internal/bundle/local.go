@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/cmd/weir/internal/configfile"
-	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/internal/redact"
+	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/redact"
 )
 
 // Tail returns the last whole lines of a log, up to MaxFile bytes.

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/internal/redact"
+	"github.com/weir-project/weir/internal/base/redact"
 )
 
 func TestSecretsAreRemovedFromTextAndJSON(t *testing.T) {

@@ -3,7 +3,7 @@ package chart
 import (
 	"context"
 
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 	"github.com/weir-project/weir/raftnode"
 )
 

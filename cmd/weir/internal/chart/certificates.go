@@ -10,8 +10,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/internal/identity"
+	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/identity"
 )
 
 type secret = stored[[]byte]

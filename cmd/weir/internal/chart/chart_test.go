@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/internal/identity"
+	"github.com/weir-project/weir/internal/base/identity"
 )
 
 func TestPodsRestartOneAtATimeAndTheLeaderLast(t *testing.T) {
@@ -54,6 +54,6 @@ func TestTheChartFollowsTheRelease(t *testing.T) {
 		return string(content)
 	}
 	require.Equal(t, read("deploy/monitoring/alerts.yaml"), read("deploy/helm/weir/alerts.yaml"), "run make generate")
-	version := read("internal/version/VERSION")
+	version := read("internal/base/version/VERSION")
 	require.Contains(t, read("deploy/helm/weir/Chart.yaml"), "\nversion: "+version+"appVersion: "+version)
 }

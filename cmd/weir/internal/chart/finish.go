@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // Finish runs after Helm has applied the objects. It returns when every pod is up to date, the servers of the values vote, and all

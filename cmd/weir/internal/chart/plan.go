@@ -4,7 +4,7 @@ import (
 	"maps"
 	"strings"
 
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // plan returns the record that the values ask for, or rejects them. It changes nothing.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"maps"
 
-	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/internal/identity"
+	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/identity"
 )
 
 // Prepare runs before Helm applies the chart's objects. It validates the values before its first change, and removes no server

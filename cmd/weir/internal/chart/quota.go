@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // Quantity is an amount of a resource, in thousandths. Texts cannot be compared, because Kubernetes stores 1.5Gi as 1536Mi.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // If a hook of a rollback fails or times out, Helm leaves the release in the state pending-rollback, and refuses every later

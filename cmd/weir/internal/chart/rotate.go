@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/fence/clock"
-	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/internal/identity"
+	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/identity"
 )
 
 // During a rotation, the CA's Secret also has the new CA under these keys.

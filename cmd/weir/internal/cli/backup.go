@@ -14,7 +14,7 @@ import (
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/fsm/logcodec"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 type backupGroup struct {

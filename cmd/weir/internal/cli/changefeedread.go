@@ -10,8 +10,8 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/internal/shellword"
+	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/shellword"
 )
 
 type changefeedList struct{}

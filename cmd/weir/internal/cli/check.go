@@ -8,8 +8,8 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
-	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/internal/errorcodes"
+	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/errorcodes"
 	"github.com/weir-project/weir/internal/replication/taskreason"
 	"github.com/weir-project/weir/internal/replication/tasks"
 )

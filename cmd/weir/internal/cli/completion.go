@@ -13,7 +13,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/cmd/weir/internal/terminal"
-	"github.com/weir-project/weir/internal/shellword"
+	"github.com/weir-project/weir/internal/base/shellword"
 )
 
 // completeWord is the hidden command that completion scripts call. weir __complete WORD... prints the candidates for the

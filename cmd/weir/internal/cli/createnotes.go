@@ -14,12 +14,12 @@ import (
 	"github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/internal/position"
+	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/shellword"
+	"github.com/weir-project/weir/internal/core/position"
 	"github.com/weir-project/weir/internal/replication/preflight"
 	"github.com/weir-project/weir/internal/replication/tablepattern"
 	"github.com/weir-project/weir/internal/replication/tasks"
-	"github.com/weir-project/weir/internal/shellword"
 )
 
 const (

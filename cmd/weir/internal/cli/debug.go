@@ -17,8 +17,8 @@ import (
 
 	"github.com/weir-project/weir/cmd/weir/internal/bundle"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
-	"github.com/weir-project/weir/internal/identity"
-	"github.com/weir-project/weir/internal/version"
+	"github.com/weir-project/weir/internal/base/identity"
+	"github.com/weir-project/weir/internal/base/version"
 )
 
 type debugGroup struct {

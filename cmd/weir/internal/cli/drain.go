@@ -12,7 +12,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/shellword"
+	"github.com/weir-project/weir/internal/base/shellword"
 )
 
 type nodeDrain struct {

@@ -10,8 +10,8 @@ import (
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/internal/identity"
+	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/identity"
 	"github.com/weir-project/weir/internal/replication/taskreason"
 	"github.com/weir-project/weir/raftnode"
 )

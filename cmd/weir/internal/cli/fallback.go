@@ -11,7 +11,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/address"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 	"github.com/weir-project/weir/internal/replication/slotname"
 	"github.com/weir-project/weir/internal/replication/taskreason"
 	"github.com/weir-project/weir/internal/replication/tasks"

@@ -11,7 +11,7 @@ import (
 	"github.com/weir-project/weir/cmd/weir/internal/chart"
 	"github.com/weir-project/weir/cmd/weir/internal/terminal"
 	"github.com/weir-project/weir/fence/clock"
-	"github.com/weir-project/weir/internal/identity"
+	"github.com/weir-project/weir/internal/base/identity"
 )
 
 type kubernetesGroup struct {

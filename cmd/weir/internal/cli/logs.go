@@ -10,7 +10,7 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/server"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 	"github.com/weir-project/weir/raftnode"
 )
 

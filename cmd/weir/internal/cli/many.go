@@ -18,7 +18,7 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 type operatorAdmitMany struct {

@@ -14,7 +14,7 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/shellword"
+	"github.com/weir-project/weir/internal/base/shellword"
 )
 
 // MonitoringFlags holds the flags of changefeed create and changefeed update that need no pause. Each is a request of its own.

@@ -10,7 +10,7 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // This file lets the CLI work with servers of releases 0.1.0 (feature level 1) and 0.2.0 (up to level 3). Those servers ignore

@@ -6,7 +6,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/internal/shellword"
+	"github.com/weir-project/weir/internal/base/shellword"
 )
 
 // recopy resumes a changefeed at a new replication slot, with a new copy of every table.

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/api/client"
-	"github.com/weir-project/weir/internal/redact"
+	"github.com/weir-project/weir/internal/base/redact"
 )
 
 // withoutPasswords redacts the arguments that an error quotes. A URI in the wrong place is quoted by code that does not

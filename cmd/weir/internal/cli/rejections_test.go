@@ -25,8 +25,8 @@ import (
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/identity"
-	"github.com/weir-project/weir/internal/identity/identitytest"
+	"github.com/weir-project/weir/internal/base/identity"
+	"github.com/weir-project/weir/internal/base/identity/identitytest"
 	"github.com/weir-project/weir/internal/testing/cluster"
 	"github.com/weir-project/weir/shards"
 )

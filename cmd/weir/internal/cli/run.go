@@ -16,8 +16,8 @@ import (
 	"github.com/weir-project/weir/cmd/weir/internal/proctree"
 	"github.com/weir-project/weir/cmd/weir/internal/serve"
 	"github.com/weir-project/weir/cmd/weir/internal/shardcommand"
-	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/internal/shardkey"
+	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/core/shardkey"
 	"github.com/weir-project/weir/shards"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // byteSize is a flag such as 512MiB. An explicit 0 is stored as -1 (disabled), because the zero value selects the default.

@@ -12,9 +12,9 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/shellword"
 	"github.com/weir-project/weir/internal/replication/tablepattern"
 	"github.com/weir-project/weir/internal/replication/tasks"
-	"github.com/weir-project/weir/internal/shellword"
 )
 
 type tableGroup struct {

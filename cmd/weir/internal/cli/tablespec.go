@@ -9,7 +9,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/source/wal2json"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/position"
+	"github.com/weir-project/weir/internal/core/position"
 	"github.com/weir-project/weir/internal/replication/tablepattern"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"github.com/weir-project/weir/internal/version"
+	"github.com/weir-project/weir/internal/base/version"
 )
 
 type versionFlag bool

@@ -9,7 +9,7 @@ import (
 
 	"google.golang.org/grpc/credentials"
 
-	"github.com/weir-project/weir/internal/identity"
+	"github.com/weir-project/weir/internal/base/identity"
 )
 
 // A certificate that is issued for this long is in the last third of its life, because it is backdated. Servers warn of it.

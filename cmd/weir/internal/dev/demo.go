@@ -18,7 +18,7 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/sink/sqlite"
 	"github.com/weir-project/weir/dispatcher/source/wal2json"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // The demo's changefeed.

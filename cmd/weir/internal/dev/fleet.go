@@ -14,12 +14,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/cmd/weir/internal/spawn"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // stopLimit bounds a child's graceful shutdown before it is killed.

@@ -9,16 +9,16 @@ import (
 	"sync"
 	"time"
 
-	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/shellword"
 	"github.com/weir-project/weir/internal/replication/feeduri"
 	"github.com/weir-project/weir/internal/replication/slotname"
 	"github.com/weir-project/weir/internal/replication/taskreason"
 	"github.com/weir-project/weir/internal/replication/tasks"
-	"github.com/weir-project/weir/internal/shellword"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"net"
 	"slices"
 
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // Ports come from below the ephemeral range, so that outgoing connections cannot take a killed server's port before it

@@ -14,11 +14,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 const (

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fence/clock"
 )
 
 // watchPeriod is the interval between checks of the agents.

@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
-	_ "github.com/weir-project/weir/internal/oneprocessor"
+	_ "github.com/weir-project/weir/internal/testing/oneprocessor"
 )
 
 // output records what is written. Writes wait until resume is closed, if it is set.

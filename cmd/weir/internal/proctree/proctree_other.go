@@ -5,7 +5,7 @@ package proctree
 import (
 	"context"
 
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 var errPlatform = advice.Errorf("weir run needs Linux, because it cannot find all processes of a command elsewhere").

@@ -17,8 +17,8 @@ import (
 	"github.com/weir-project/weir/dispatcher/source/wal2json"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/identity"
-	"github.com/weir-project/weir/internal/identity/grpctls"
+	"github.com/weir-project/weir/internal/base/identity"
+	"github.com/weir-project/weir/internal/base/identity/grpctls"
 )
 
 // ExitWritePath is the exit code of an agent whose write path is still blocked after its gate closed. Exiting is the only

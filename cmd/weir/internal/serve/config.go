@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/cmd/weir/internal/logging"
-	"github.com/weir-project/weir/internal/identity"
+	"github.com/weir-project/weir/internal/base/identity"
 )
 
 // ServerConfig configures `weir server`.

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/weir-project/weir/internal/diskspace"
+	"github.com/weir-project/weir/internal/base/diskspace"
 	"github.com/weir-project/weir/raftnode"
 )
 

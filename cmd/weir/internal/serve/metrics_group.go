@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/weir-project/weir/dispatcher/control"
-	"github.com/weir-project/weir/internal/grouphealth"
+	"github.com/weir-project/weir/internal/groups/grouphealth"
 	"github.com/weir-project/weir/internal/plane"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/control"
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
-	"github.com/weir-project/weir/internal/grouphealth"
+	"github.com/weir-project/weir/internal/groups/grouphealth"
 	"github.com/weir-project/weir/internal/plane"
 	"github.com/weir-project/weir/internal/replication/health"
 	"github.com/weir-project/weir/raftnode"

@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	_ "github.com/weir-project/weir/internal/oneprocessor"
+	_ "github.com/weir-project/weir/internal/testing/oneprocessor"
 )
 
 func probe(p *probes, path string) *httptest.ResponseRecorder {

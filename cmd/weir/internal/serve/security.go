@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/weir-project/weir/internal/advice"
-	"github.com/weir-project/weir/internal/identity"
+	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/identity"
 	"github.com/weir-project/weir/internal/replication/allowlist"
 )
 

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/fence"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // timingOf returns a profile's timing, with the times of a leader change scaled by the Raft timing multiplier. A lease other

@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/weir-project/weir/cmd/weir/internal/proctree"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 	"github.com/weir-project/weir/shards"
 )
 

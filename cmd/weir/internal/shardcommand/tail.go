@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"github.com/weir-project/weir/cmd/weir/internal/terminal"
-	"github.com/weir-project/weir/internal/redact"
+	"github.com/weir-project/weir/internal/base/redact"
 )
 
 const (

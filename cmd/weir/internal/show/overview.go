@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // Owner is a key range and the node that owns it.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/internal/advice"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // Clock formats a time of today as the time of day, and any other with its date. It returns "" for zero.

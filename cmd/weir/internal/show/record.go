@@ -4,7 +4,7 @@ import (
 	"math"
 
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/commandtext"
+	"github.com/weir-project/weir/internal/core/commandtext"
 )
 
 // Record is one log entry.

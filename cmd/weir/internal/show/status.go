@@ -5,7 +5,7 @@ import (
 	"strconv"
 
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/internal/shellword"
+	"github.com/weir-project/weir/internal/base/shellword"
 )
 
 // StatusInput holds the responses that weir status summarizes.

@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/weir-project/weir/internal/availability"
+	"github.com/weir-project/weir/internal/testing/availability"
 )
 
 // runResult is the summary that a run prints. It mirrors the types runResult and worldResult of package bubble.

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/weir-project/weir/internal/availability"
+	"github.com/weir-project/weir/internal/testing/availability"
 )
 
 // tally aggregates the results of runs.

@@ -5,10 +5,10 @@ import (
 	"context"
 
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/internal/position"
+	"github.com/weir-project/weir/internal/base/shellword"
+	"github.com/weir-project/weir/internal/core/position"
 	"github.com/weir-project/weir/internal/replication/catalog"
 	"github.com/weir-project/weir/internal/replication/inspection"
-	"github.com/weir-project/weir/internal/shellword"
 )
 
 // The sink knows whether a replica is still the table that Weir has written (internal/replication/replica/identity.go). If it is not, the

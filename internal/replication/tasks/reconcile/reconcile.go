@@ -12,10 +12,10 @@ import (
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/position"
+	"github.com/weir-project/weir/internal/base/shellword"
+	"github.com/weir-project/weir/internal/core/position"
 	"github.com/weir-project/weir/internal/replication/catalog"
 	"github.com/weir-project/weir/internal/replication/feeduri"
-	"github.com/weir-project/weir/internal/shellword"
 )
 
 // Databases reads a changefeed's source and sink.

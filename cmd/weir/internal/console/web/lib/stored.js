@@ -1,4 +1,4 @@
-// Reads the one line in which the cluster stores a failure. internal/advice/stored.go defines its labels.
+// Reads the one line in which the cluster stores a failure. internal/base/advice/stored.go defines its labels.
 
 /** @param {string} line */
 export function parseStored(line) {

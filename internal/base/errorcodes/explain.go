@@ -1,0 +1,47 @@
+package errorcodes
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/weir-project/weir/internal/base/advice"
+)
+
+var (
+	// endsInCode matches a clause to which a period must not be added, because the user may copy its end.
+	endsInCode = regexp.MustCompile(`(^|: |[Rr]un )weir [a-z]|: (ALTER|GRANT|INSERT|SELECT|KILL) [^;]*[^;.]$|[/=*]\S*$|--\S+( \S+)?$`)
+	link       = regexp.MustCompile(`\[([^\]]*)\]\(([^)]*)\)`)
+)
+
+// Explain prepares a message for display. Each part becomes a sentence, and the next step includes the statement. If there is no next
+// step, it is the catalog's remedy for the reason.
+func Explain(reason string, m advice.Message) advice.Message {
+	return advice.Message{
+		Summary: sentence(m.Summary), Cause: sentence(m.Cause), NextStep: cmp.Or(sentence(m.Step()), remedy(reason)), Statement: m.Statement,
+	}
+}
+
+func sentence(clause string) string {
+	text := advice.Sentence(clause)
+	if word, _, _ := strings.Cut(clause, " "); word == "see:" || word == "run:" || word == "retry," {
+		text = strings.ToUpper(text[:1]) + text[1:]
+	}
+	if endsInCode.MatchString(clause) {
+		return text[:len(clause)]
+	}
+	return text
+}
+
+// remedy returns the catalog's remedy as plain text, or "" for an unknown reason.
+func remedy(reason string) string {
+	for _, s := range catalog {
+		for _, e := range s.entries {
+			if strings.Contains(e.codes, reason) && slices.Contains(strings.Fields(e.codes), reason) {
+				return link.ReplaceAllString(e.remedy, "$1 (docs/$2)")
+			}
+		}
+	}
+	return ""
+}
