@@ -159,10 +159,7 @@ bench.console = $(NODE_MODULES) && cd bench && go test -tags full,nightly ./spee
 bench.hot-path = go test -tags full ./shards/internal/hotpath -run '^$$' -bench . -benchtime 1x -timeout 30m
 bench.triggers = go test -tags full ./dispatcher/source/postgres -run '^$$' -bench '^BenchmarkEventTriggers$$' -benchtime 1x -timeout 20m
 bench.wake = go test -tags full ./examples/outbox -run '^$$' -bench '^BenchmarkWake$$' -benchtime 200x
-bench.scheduler = mkdir -p tmp/scheduler-0.2.0 && \
-	git archive "$$(go run ./jepsen/internal/release/releases commit 0.2.0):dispatcher/scheduler" | \
-	tar -x -C tmp/scheduler-0.2.0 --exclude '*_test.go' && \
-	go run ./internal/testing/schedbench/testdata/compare
+bench.scheduler = go test ./internal/testing/schedbench -run '^$$' -bench . -benchtime 1x -timeout 30m -seed 1
 NODE_MODULES = npm ci --prefix cmd/weir/internal/console
 
 .PHONY: bench

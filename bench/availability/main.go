@@ -1,5 +1,5 @@
-// Availability measures how well shard groups keep working when workers and applications misbehave. It runs real servers, workers
-// and a database. docs/internals/performance.md describes the method.
+// Availability measures how well the examples keep serving through deploys, resizes and the loss of all servers. It runs real servers,
+// workers and a database. docs/internals/performance.md describes the method.
 package main
 
 import (
@@ -13,14 +13,14 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"time"
 
 	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/jepsen/history"
 )
 
-// fullDuration is the length of the rows for which the targets are stated.
+// fullDuration is the length of the outage for which the targets are stated.
 const fullDuration = 5 * time.Minute
 
 // bench holds the settings.
@@ -35,32 +35,11 @@ type row struct {
 	measure func(context.Context, *bench) ([]result, error)
 }
 
-// These rows come last. They measure milliseconds, so each waits until the others have ended.
-const (
-	serviceRow  = "service"
-	chatRow     = "chat"
-	failsafeRow = "failsafe"
-)
-
-var rows = []row{
-	{"deaths", measureDeaths},
-	{"errors", measureErrors},
-	{"poison", measurePoison},
-	{"outage", measureOutage},
-	{"neighbor", measureNeighbor},
-	{serviceRow, measureService},
-	{chatRow, measureChat},
-	{failsafeRow, measureFailsafe},
-}
+var rows = []row{{"service", measureService}, {"chat", measureChat}, {"failsafe", measureFailsafe}}
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	var err error
-	if len(os.Args) > 1 && os.Args[1] == "worker" {
-		err = work(ctx, os.Args[2:])
-	} else {
-		err = run(ctx)
-	}
+	err := run(ctx)
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "availability:", err)
@@ -77,13 +56,13 @@ func run(ctx context.Context) error {
 	weir := flag.String("weir", "", "the weir binary")
 	only := flag.String("only", strings.Join(names, ","), "the rows to measure")
 	keep := flag.Bool("keep", false, "keep the logs and records even if all targets are met")
-	flag.DurationVar(&b.duration, "duration", fullDuration, "the length of the longest rows; the others shrink in proportion")
+	flag.DurationVar(&b.duration, "duration", fullDuration, "how long the servers are down in the row failsafe")
 	flag.Parse()
 	if *weir == "" {
 		return errors.New("-weir is required; `make bench ONLY=availability` builds and passes the binary")
 	}
 	if b.duration < time.Minute {
-		return errors.New("-duration must be at least 1m, so that each row outlasts a lease")
+		return errors.New("-duration must be at least 1m, so that the outage outlasts a lease")
 	}
 	chosen := map[int]bool{}
 	for name := range strings.SplitSeq(*only, ",") {
@@ -107,26 +86,20 @@ func run(ctx context.Context) error {
 	return os.RemoveAll(b.dir)
 }
 
-// measure runs rows concurrently, because they mostly sleep. A row that fails does not stop the others.
-func (b *bench) measure(ctx context.Context, chosen []int) ([]result, error) {
-	results, errs := make([][]result, len(rows)), make([]error, len(rows))
-	var running sync.WaitGroup
+// measure runs one row at a time, because they measure milliseconds. A row that fails does not stop the others.
+func (b *bench) measure(ctx context.Context, chosen []int) (all []result, failures error) {
 	for _, i := range chosen {
-		if slices.Contains([]string{serviceRow, chatRow, failsafeRow}, rows[i].name) {
-			running.Wait()
+		results, err := rows[i].measure(ctx, b)
+		if err != nil {
+			failures = errors.Join(failures, fmt.Errorf("%s: %w", rows[i].name, err))
 		}
-		running.Go(func() {
-			var err error
-			results[i], err = rows[i].measure(ctx, b)
-			if err != nil {
-				errs[i] = fmt.Errorf("%s: %w", rows[i].name, err)
-			}
-			fmt.Fprintf(os.Stderr, "%s has ended\n", rows[i].name)
-		})
+		all = append(all, results...)
+		fmt.Fprintf(os.Stderr, "%s has ended\n", rows[i].name)
 	}
-	running.Wait()
-	return slices.Concat(results...), errors.Join(errs...)
+	return all, failures
 }
+
+func now() time.Duration { return time.Duration(history.Now()) }
 
 // sleep waits unless the benchmark is interrupted.
 func sleep(ctx context.Context, d time.Duration) { _ = clock.Sleep(ctx, clock.SystemTimers{}, d) }

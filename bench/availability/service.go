@@ -234,3 +234,16 @@ func (r *replica) count(ctx context.Context, method, candidate string) (int, err
 	}
 	return strconv.Atoi(strings.TrimSpace(string(body)))
 }
+
+func createDatabase(ctx context.Context, server *database.Server, schema string) (database.Database, error) {
+	created, err := server.Create(ctx, "bench")
+	if err != nil {
+		return created, err
+	}
+	db, err := created.Open()
+	if err != nil {
+		return created, err
+	}
+	_, err = db.ExecContext(ctx, schema)
+	return created, errors.Join(err, db.Close())
+}

@@ -53,8 +53,8 @@ func (w *world) settle() float64 {
 }
 
 // Measure takes the world of a seed through a start, a shift of its hot spots, a rolling restart and a broken node.
-func Measure(seed uint64, policy Policy) Result {
-	w := newWorld(seed, policy)
+func Measure(seed uint64) Result {
+	w := newWorld(seed)
 	r := Result{Seed: seed, Nodes: len(w.nodes)}
 	w.settle()
 	r.Violations += w.violations()

@@ -2,18 +2,15 @@ package schedbench
 
 import (
 	"errors"
-	"flag"
 	"fmt"
-	"io"
 	"runtime"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
-	"time"
 )
 
-// The targets of the current policy.
+// The targets of the policy.
 const (
 	maxImbalance         = 1.15
 	minShare             = 0.95
@@ -21,11 +18,11 @@ const (
 	maxHandoffsToBalance = 2
 )
 
-// Results are the results of one policy in many worlds.
+// Results are the results of many worlds.
 type Results []Result
 
-// MeasureAll runs a policy in the worlds of consecutive seeds.
-func MeasureAll(first uint64, worlds int, policy Policy) Results {
+// MeasureAll runs the worlds of consecutive seeds.
+func MeasureAll(first uint64, worlds int) Results {
 	results := make(Results, worlds)
 	var running sync.WaitGroup
 	slots := make(chan struct{}, runtime.GOMAXPROCS(0))
@@ -101,41 +98,12 @@ func figures() []figure {
 	}
 }
 
-// Main compares the current policy with a baseline and prints Markdown tables. It returns an error if a target of quality is
-// missed. Times are only printed, because they depend on the machine.
-func Main(args []string, out, progress io.Writer, baseline Policy) error {
-	flags := flag.NewFlagSet("bench-scheduler", flag.ContinueOnError)
-	worlds := flags.Int("worlds", 200, "the number of worlds; 0 skips them")
-	first := flags.Uint64("seed", 1, "the seed of the first world")
-	nodes := flags.Int("nodes", 1_000, "the nodes, of 1,000 dispatchers each, on which planning is timed; 0 skips that")
-	if err := flags.Parse(args); err != nil {
-		return err
+// String formats the figures as a Markdown table.
+func (rs Results) String() string {
+	var table strings.Builder
+	fmt.Fprintf(&table, "| in %d worlds | figure |\n|---|---|\n", len(rs))
+	for _, f := range figures() {
+		fmt.Fprintf(&table, "| %s | %s |\n", f.name, f.of(rs))
 	}
-	policies := []Policy{Current(), baseline}
-	var report strings.Builder
-	var missed error
-	if *worlds > 0 {
-		var results []Results
-		for _, policy := range policies {
-			_, _ = fmt.Fprintf(progress, "running %d worlds with the policy %s\n", *worlds, policy.Name)
-			results = append(results, MeasureAll(*first, *worlds, policy))
-		}
-		fmt.Fprintf(&report, "| in %d worlds | %s | %s |\n|---|---|---|\n", *worlds, policies[0].Name, baseline.Name)
-		for _, f := range figures() {
-			fmt.Fprintf(&report, "| %s | %s | %s |\n", f.name, f.of(results[0]), f.of(results[1]))
-		}
-		report.WriteString("\n(*) The median, the 95th percentile and the maximum.\n\n")
-		missed = results[0].Check()
-	}
-	if *nodes > 0 {
-		_, _ = fmt.Fprintf(progress, "timing plans for %d dispatchers\n", *nodes*spansPerTable)
-		fmt.Fprintf(&report, "| one plan for %d dispatchers on %d nodes | %s | %s | ratio |\n|---|---|---|---|\n",
-			*nodes*spansPerTable, *nodes, policies[0].Name, baseline.Name)
-		for _, c := range MeasureCost(*nodes, policies) {
-			fmt.Fprintf(&report, "| %s | %v | %v | %.2f |\n", c.Situation,
-				c.Times[0].Round(10*time.Microsecond), c.Times[1].Round(10*time.Microsecond), c.Times[0].Seconds()/c.Times[1].Seconds())
-		}
-	}
-	_, err := io.WriteString(out, report.String())
-	return errors.Join(err, missed)
+	return table.String() + "\n(*) The median, the 95th percentile and the maximum.\n"
 }

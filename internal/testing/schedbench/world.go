@@ -5,7 +5,9 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strings"
 
+	"github.com/weir-project/weir/dispatcher/scheduler"
 	"github.com/weir-project/weir/fsm"
 )
 
@@ -17,11 +19,11 @@ const (
 	ratePerWeight = 20_000
 )
 
-// world is a seeded cluster with a workload, and a policy that schedules it.
+// world is a seeded cluster with a workload.
 type world struct {
 	*cluster
 	random *rand.Rand
-	plan   func(*fsm.View, *Loads) []fsm.Proposal
+	cursor scheduler.Cursor
 	nodes  []fsm.NodeName
 	tables []fsm.DispatcherID // all dispatchers but the triggers
 	zoned  bool
@@ -34,8 +36,8 @@ type world struct {
 }
 
 // newWorld draws the number of nodes log-uniformly. Half of the worlds have mixed weights, and a third have zones.
-func newWorld(seed uint64, policy Policy) *world {
-	w := &world{cluster: newCluster(), random: rand.New(rand.NewPCG(seed, 0)), plan: policy.New()} //nolint:gosec // worlds must be reproducible
+func newWorld(seed uint64) *world {
+	w := &world{cluster: newCluster(), random: rand.New(rand.NewPCG(seed, 0))} //nolint:gosec // worlds must be reproducible
 	nodes := int(minNodes * math.Pow(float64(maxNodes+1)/minNodes, w.random.Float64()))
 	mixed := w.random.IntN(2) == 0
 	w.zoned = w.random.IntN(3) == 0
@@ -123,7 +125,7 @@ func (w *world) run(seconds int) {
 		active := w.obey()
 		view := w.state.View()
 		w.loads.update(view)
-		proposals := w.plan(view, w.loads)
+		proposals := w.plan(view)
 		for _, p := range proposals {
 			w.propose(p)
 		}
@@ -148,3 +150,15 @@ func (w *world) propose(p fsm.Proposal) {
 		}
 	}
 }
+
+// plan lets no node perform checks, so that a broken node is found only by its failures, which is the harder case.
+func (w *world) plan(view *fsm.View) []fsm.Proposal {
+	plan := scheduler.Make(scheduler.Input{
+		View: view, Limits: scheduler.DefaultLimits(), From: w.cursor, Loads: w.loads, Packed: fromPostgres,
+		Supports: func(fsm.Incarnation, fsm.Changefeed) bool { return true },
+	})
+	w.cursor = plan.Next
+	return plan.Proposals
+}
+
+func fromPostgres(f fsm.Changefeed) bool { return strings.HasPrefix(f.Source, "postgres:") }
