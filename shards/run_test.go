@@ -125,7 +125,8 @@ func TestOneFailingShardLeavesTheOthersRunning(t *testing.T) {
 				}
 				return idle(ctx, s)
 			}))
-			time.Sleep(time.Minute)
+			// Retries begin on the scheduler's grid of 200 ms. At such an instant, a handler may have been called and not yet reported.
+			time.Sleep(time.Minute + 100*time.Millisecond)
 			failing := status(t, c, "15")
 			require.Greater(t, failing.GetFailures(), uint32(5))
 			require.Len(t, r.of("15"), int(failing.GetFailures()), "every failure reaches the leader")
