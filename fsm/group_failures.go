@@ -22,6 +22,20 @@ type Parking struct {
 // IsParked reports whether the table is a parked shard.
 func (t *Table) IsParked() bool { return t.Parked.At != 0 }
 
+// IsParkedOnRequest reports whether a user has parked the shard.
+func (t *Table) IsParkedOnRequest() bool { return t.Parked.Reason == ParkedOnRequest }
+
+// checkReplaceable rejects a split or a merge of a shard that a user has parked, because the new shards would run its keys again. One
+// that has failed may be replaced, since its count may be the cause.
+func (d *data) checkReplaceable(group *Changefeed, rows []Dispatcher) Verdict {
+	for _, row := range rows {
+		if t, _ := d.Table(row.Table); t.IsParkedOnRequest() && d.meta.Level >= Level7 {
+			return rejected(ShardParked, shardFacts(*group, t, row))
+		}
+	}
+	return accepted(Facts{})
+}
+
 // parkIfShard is called for a placement that is ending with a fatal error, before its operator continues.
 func (s *State) parkIfShard(row Dispatcher, why endCause, x entryContext) {
 	t, _ := s.Table(row.Table)

@@ -89,3 +89,19 @@ func TestAUserParksAShardInAnyPhase(t *testing.T) {
 		c.ok(start)
 	}
 }
+
+func TestNoResizeRunsTheKeysOfAShardThatAUserHasParked(t *testing.T) {
+	c := newCountedCluster(t)
+	c.ok(&fsm.AnnounceServer{Server: "s1", HighestLevel: fsm.Level7})
+	c.ok(&fsm.SetFeatureLevel{Level: fsm.Level7})
+	c.ok(&fsm.ChangeShards{Group: "jobs", Park: []string{"2"}})
+	split := &fsm.Reshard{Sources: []fsm.DispatcherID{c.id("2")}, Count: 8}
+	merge := &fsm.Reshard{Sources: []fsm.DispatcherID{c.id("0"), c.id("2")}, Count: 2}
+	require.Equal(t, fsm.ShardParked, c.do(split).Reason)
+	require.Equal(t, fsm.ShardParked, c.do(merge).Reason)
+	c.ok(&fsm.PauseGroup{Name: "jobs"})
+	c.ownerReports(fsm.ReportStopped, c.id("0"), 0)
+	require.Equal(t, fsm.ShardParked, c.do(&fsm.ResizeGroup{Name: "jobs", Count: 2}).Reason)
+	c.ok(&fsm.ResumeGroup{Name: "jobs"})
+	c.ok(merge)
+}

@@ -82,6 +82,9 @@ func (m *Reshard) resolve(s *State) (group Changefeed, rows []Dispatcher, v Verd
 			return group, nil, v
 		}
 	}
+	if v := s.checkReplaceable(&group, rows); !v.OK() {
+		return group, nil, v
+	}
 	if group.Resizing.Left > 0 && m.Count != group.Resizing.Count {
 		return group, nil, rejected(GroupResizing, feedFacts(group))
 	}

@@ -126,6 +126,9 @@ func (s *State) beginResize(group *Changefeed, count uint32, x entryContext) Ver
 		if !v.OK() {
 			return v
 		}
+		if v := s.checkReplaceable(group, step.Sources); atOnce && !v.OK() { // a running group's resize waits for the shard instead
+			return v
+		}
 		left, made = left+len(step.Sources), made+len(numbers)
 	}
 	if v := s.roomForShards(made - left); !v.OK() {

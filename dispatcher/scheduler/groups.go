@@ -17,6 +17,11 @@ func (p *planner) parked(row fsm.Dispatcher) bool {
 	return shard.IsParked()
 }
 
+func (p *planner) parkedOnRequest(row fsm.Dispatcher) bool {
+	shard, _ := p.in.View.Table(row.Table)
+	return shard.IsParkedOnRequest()
+}
+
 // shardProbeMS is how long a shard must run before its worker is trusted with more. An agent reports a dispatcher as running
 // once it has reached the source and the sink, but a worker reports a shard as soon as it has called the handler.
 const shardProbeMS = 2_000

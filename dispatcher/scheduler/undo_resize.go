@@ -58,6 +58,9 @@ func (p *planner) neverStarts(row fsm.Dispatcher) bool {
 
 // canFree reports whether only starts keep a step from being admitted.
 func (p *planner) canFree(sources []fsm.Dispatcher) bool {
+	if slices.ContainsFunc(sources, p.parkedOnRequest) {
+		return false
+	}
 	firstPin, _ := p.in.View.Pin(sources[0].ID)
 	return !slices.ContainsFunc(sources, func(row fsm.Dispatcher) bool {
 		op, _ := p.in.View.Operator(row.Slot)

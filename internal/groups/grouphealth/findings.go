@@ -139,8 +139,8 @@ func (e *Evaluator) excess(c *census) Finding {
 
 func (e *Evaluator) parked(c *census) Finding {
 	t := &c.parked
-	if parking := t.table.Parked; parking.Reason == fsm.ParkedOnRequest {
-		why := strings.TrimSpace("shard " + t.table.Name + " was parked " + parking.Detail)
+	if t.table.IsParkedOnRequest() {
+		why := strings.TrimSpace("shard " + t.table.Name + " was parked " + t.table.Parked.Detail)
 		return Finding{
 			Reason: fsm.ShardParked.String(), NeedsAction: true, SinceMS: t.sinceMS, Summary: e.summarize(t.count, c, "parked"),
 			Cause: advice.Sentence(why), Detail: why, NextStep: "Resume the shard when it should run again.", Command: e.shardCommand("resume", t),

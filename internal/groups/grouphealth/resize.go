@@ -28,6 +28,11 @@ func (e *Evaluator) waitingResize() (Finding, bool) {
 			f.Shard, f.Cause = shard.Name, "Shard "+shard.Name+" is pinned, and merges only with shards that are pinned to the same worker."
 			f.NextStep, f.Command = "Unpin it.", "weir group unpin "+fsm.GroupArguments(e.group.Name, shard.Name)
 		}
+		if shard.IsParkedOnRequest() {
+			f.Shard, f.Cause = shard.Name, "Shard "+shard.Name+" was parked, and is not split or merged until it is resumed."
+			f.NextStep, f.Command = "Resume it when it should run again.", "weir group resume "+fsm.GroupArguments(e.group.Name, shard.Name)
+			break
+		}
 		if !e.Working(row) || row.Failures > 1 {
 			f.Shard, f.Cause = shard.Name, "Shard "+shard.Name+" does not work reliably, and only working shards are split or merged."
 			f.NextStep = "Fix that shard, or pause the group and repeat the resize."
