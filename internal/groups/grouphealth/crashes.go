@@ -83,7 +83,7 @@ func (e *Evaluator) isolationDetail(row fsm.Dispatcher) string {
 // crashingWorkers reports a crash loop of the group's workers, even if other workers run all shards.
 func (e *Evaluator) crashingWorkers(shards *census) (Finding, bool) {
 	c := e.crashSeries()
-	if !e.inCrashLoop() {
+	if !e.inCrashLoop() || c.LastMS <= shards.setAsideMS {
 		return Finding{}, false
 	}
 	why := fmt.Sprintf("%d workers were lost within about %d s of their start, most recently %s", c.Count, c.LifeMS/1_000+1, c.Last)
@@ -140,13 +140,14 @@ func (e *Evaluator) parkingAdvice(c *census) string {
 	m := &c.mostStruck
 	park := "`weir group park " + fsm.GroupArguments(e.group.Name, m.names[0]) + "`"
 	if m.count == 1 {
-		return fmt.Sprintf("Only shard %s was present in all of %d crashes. To see whether they end without it, run %s.", m.names[0], m.strikes, park)
+		return fmt.Sprintf("The likeliest shard is %s, which was present in %d crashes in a row. To see whether the crashes end without it, run %s.",
+			m.names[0], m.strikes, park)
 	}
 	names := strings.Join(m.names, ", ")
 	if more := m.count - len(m.names); more > 0 {
 		names += fmt.Sprintf(" and %d more", more)
 	}
-	return fmt.Sprintf("The shards %s were each present in %d crashes in a row. To see whether those end without some of them, park these, as in %s.",
+	return fmt.Sprintf("The shards %s were each present in %d crashes in a row. To find out whether one is the cause, park some, as in %s.",
 		names, m.strikes, park)
 }
 

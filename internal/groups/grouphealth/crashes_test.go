@@ -119,7 +119,7 @@ func TestSlowCrashesAreReportedUntilAPersonParksTheShard(t *testing.T) {
 	require.Contains(t, fmt.Sprint(crashWith(2)), "The shards 0, 1 were each present in 3 crashes in a row")
 	crashWith()
 	crashWith()
-	require.Contains(t, fmt.Sprint(crashWith()), "Only shard 0 was present in all of 6 crashes. To see whether they end without it, run `weir group park g 0`")
+	require.Contains(t, fmt.Sprint(crashWith()), "is 0, which was present in 6 crashes in a row. To see whether the crashes end without it, run `weir group park g 0`")
 
 	n := s.start()
 	s.pass(150)
@@ -134,6 +134,24 @@ func TestSlowCrashesAreReportedUntilAPersonParksTheShard(t *testing.T) {
 	advice := fmt.Sprint(s.health(session.Progress{}).Findings)
 	require.Regexp(t, "Shard 0 was parked.*weir group resume g 0", advice)
 	require.NotContains(t, advice, ReasonWorkersCrashing)
+}
+
+func TestParkingAShardBlamesNoOtherUntilTheNextCrash(t *testing.T) {
+	s := newSceneOf(t, 2)
+	other := scene{s.State, t, 2}
+	for range 4 {
+		n := s.start()
+		s.apply(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: 2, To: n.Name})
+		other.report(n, fsm.PlacementReport{What: fsm.ReportRunning})
+		s.pass(8)
+		s.exit(n)
+	}
+	s.apply(&fsm.ChangeShards{Group: "g", Park: []string{"0"}})
+	n := other.start()
+	s.pass(8)
+	require.NotContains(t, fmt.Sprint(s.health(session.Progress{}).Findings), ReasonWorkersCrashing)
+	s.exit(n)
+	require.Contains(t, fmt.Sprint(s.health(session.Progress{}).Findings), "weir group park g 1")
 }
 
 func TestKillsAmongCleanExitsAreNoCrashLoop(t *testing.T) {

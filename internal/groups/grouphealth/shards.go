@@ -35,9 +35,11 @@ type census struct {
 	isolated, restarting tally
 	failedOnce           tally // within timeoutMS
 	struck               tally // see isStruck
-	mostStruck           mostStruck
-	catching             tally
-	caught               string // the oldest warning
+	// lastStrikeMS is the latest crash of those. setAsideMS is when a shard that had been in repeated crashes was last parked.
+	lastStrikeMS, setAsideMS uint64
+	mostStruck               mostStruck
+	catching                 tally
+	caught                   string // the oldest warning
 
 	lag        *Lag // the highest
 	unmeasured int
@@ -110,10 +112,7 @@ func (e *Evaluator) count() (c census) {
 			e.countCatching(&c, t, row, &report)
 		}
 		crashes := e.crashes.Of(row, e.heard(row.Incarnation))
-		if e.isStruck(crashes) && !t.IsParked() {
-			c.struck.addByCrashes(t, row, crashes.Strikes)
-			c.mostStruck.add(t.Name, crashes.Strikes)
-		}
+		e.countStrikes(&c, t, row, &crashes)
 		switch {
 		case t.IsParked():
 			c.parked.add(t, row, row.PhaseMS)
@@ -134,6 +133,9 @@ func (e *Evaluator) count() (c census) {
 			e.countIdle(&c, t, row, full)
 		}
 	}
+	if c.lastStrikeMS <= c.setAsideMS { // a person is testing that shard, and only a further crash would point to another
+		c.struck, c.mostStruck = tally{}, mostStruck{}
+	}
 	// One error is no concern. The same from most shards is an outage, in which handlers that wait for a timeout look as if they worked.
 	if c.restarting.count == 0 && c.isMost(&c.failedOnce) {
 		c.restarting = c.failedOnce
@@ -141,14 +143,25 @@ func (e *Evaluator) count() (c census) {
 	return c
 }
 
+func (e *Evaluator) countStrikes(c *census, t fsm.Table, row fsm.Dispatcher, crashes *crashpolicy.Shard) {
+	switch {
+	case crashes.Strikes < crashpolicy.Repeated:
+	case t.IsParked():
+		c.setAsideMS = max(c.setAsideMS, row.PhaseMS)
+	case e.isStruck(*crashes):
+		c.struck.addByCrashes(t, row, crashes.Strikes)
+		c.mostStruck.add(t.Name, crashes.Strikes)
+		c.lastStrikeMS = max(c.lastStrikeMS, crashes.LastMS)
+	}
+}
+
 // manyStrikes are too many for unrelated losses.
 const manyStrikes = 2 * crashpolicy.Repeated
 
-// isStruck reports whether a shard that is not isolated may be about to cause another crash. A few crashes are reported only briefly,
+// isStruck reports whether a shard with repeated strikes may be about to cause another crash. A few crashes are reported only briefly,
 // because they may be chance. Many are reported until the shard is cleared, so that the pauses between slow crashes do not look healthy.
 func (e *Evaluator) isStruck(crashes crashpolicy.Shard) bool {
-	recent := e.meta.TimeMS-crashes.LastMS < maxCrashingMS
-	return !crashes.Isolated() && (crashes.Strikes >= manyStrikes || crashes.Strikes >= crashpolicy.Repeated && recent)
+	return !crashes.Isolated() && (crashes.Strikes >= manyStrikes || e.meta.TimeMS-crashes.LastMS < maxCrashingMS)
 }
 
 // countRestarted notes the recent errors of a shard that runs, or is about to.
