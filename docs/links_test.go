@@ -118,12 +118,14 @@ func TestTheIndexListsEveryPage(t *testing.T) {
 	}
 }
 
-// Released binaries, alerts and configuration files print these links. TestLinksAndAnchorsResolve checks where they lead on to.
-func TestTheLinksOfReleasesAreForwarded(t *testing.T) {
+// Released binaries, alerts and configuration files print these links. Some lead to a page that only forwards, and
+// TestLinksAndAnchorsResolve checks where to.
+func TestTheLinksOfReleasesWork(t *testing.T) {
 	pages := readFiles(t, ".md", "released_links.txt")
 	for link := range strings.FieldsSeq(pages["docs/testdata/released_links.txt"]) {
 		assertExists(t, "a release", link)
-		page, _, _ := strings.Cut(link, "#")
-		assert.Regexp(t, `^(#+ .+\n\n\[Moved\]\(\w+/.+\)\.\n\n?)+$`, pages[page])
+		if page, _, _ := strings.Cut(link, "#"); forwards(page) {
+			assert.Regexp(t, `^(#+ .+\n\n\[Moved\]\(\w+/.+\)\.\n\n?)+$`, pages[page])
+		}
 	}
 }

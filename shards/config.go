@@ -50,7 +50,8 @@ type Config struct {
 	// Name must be unique among the group's live workers. The cluster lists the worker as the node GROUP/NAME. The default is the
 	// host name with a random suffix. After a crash, a worker with the same name waits until its predecessor's shards are free.
 	Name string
-	// Address is what routers return for this worker's shards. Weir never connects to it.
+	// Address is what routers return for this worker's shards. The servers never connect to it. The other workers of a service do, to
+	// forward requests and to check that it can be reached.
 	Address string
 	// Labels are matched against the group's placement rules. A worker without a Name also gets the label "host", with its host name,
 	// unless that is set here. By that label the cluster spreads small groups, and recognizes a worker that has restarted.

@@ -18,14 +18,18 @@ const (
 
 // scenarioSections divides the sections of the pages on operating among the scenarios of TestOperationsPage.
 var scenarioSections = map[string][]string{
+	"groups": {
+		"Create a cluster", "Prepare the hosts", "Start the hosts", "Connect a worker", "Back up", "Upgrade", "Raise the feature level", "Recover",
+		"From a backup", "Start the recovered cluster",
+	},
 	"restore": {"Back up", "Recover", "From a backup", "Start the recovered cluster"},
 	"recover": {"Recover", "From a data directory", "Start the recovered cluster"},
 	"maintain": {
 		"Create a cluster", "Prepare the hosts", "Start the hosts", "systemd", "Health checks", "Logs", "Profiles", "Debug bundle",
 		"Disk space", "Renew certificates", "Rotate the CA", "Upgrade", "Roll back", "Raise the feature level",
-		"Join a server", "Remove a server", "Replace a server",
+		"Join a server", "Remove a server", "Replace a server", "Add agents", "Remove an agent", "Renew the agents' certificates",
 	},
-	"move": {"Move a loopback cluster to TLS", "Change addresses"},
+	"move": {"Move a loopback cluster to TLS", "Change addresses", "Give agents new addresses"},
 }
 
 // block is a fenced code block and the heading above it.
@@ -59,6 +63,7 @@ func readOperations(t *testing.T) (p page) {
 	for _, name := range []string{"cluster", "membership", "backup", "upgrade"} {
 		p = append(p, readPage(t, "docs/operate/"+name+".md", true)...)
 	}
+	p = append(p, readPage(t, "docs/replication/agents.md", true)...)
 	// These pages also show commands and output that no scenario runs, in indented blocks.
 	for _, name := range []string{"monitoring", "certificates", "troubleshooting"} {
 		p = append(p, readPage(t, "docs/operate/"+name+".md", false)...)
@@ -80,6 +85,12 @@ func TestExampleTakesTenCommands(t *testing.T) {
 	require.Len(t, blocks, 1)
 	require.LessOrEqual(t, strings.Count(blocks[0].script, "\n"), 10)
 	require.NotRegexp(t, "[;&|(`]", blocks[0].script, "a line holds one command")
+}
+
+func TestTheCommandsForGroupsNeedNoAgent(t *testing.T) {
+	for _, b := range readOperations(t).in(scenarioSections["groups"]...) {
+		require.NotRegexp(t, "agent|changefeed", b.script, b.section)
+	}
 }
 
 func TestEveryCommandBlockHasAScenario(t *testing.T) {

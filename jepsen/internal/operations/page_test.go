@@ -5,6 +5,7 @@ package operations
 import (
 	"context"
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -17,7 +18,9 @@ import (
 var scenarios = map[string]struct {
 	run          func(*walkthrough)
 	needsRelease bool
+	groupsAlone  bool
 }{
+	"groups":   {run: (*walkthrough).groups, groupsAlone: true},
 	"restore":  {run: (*walkthrough).restore},
 	"recover":  {run: (*walkthrough).recoverDirectory},
 	"maintain": {run: (*walkthrough).maintain},
@@ -37,10 +40,14 @@ func TestOperationsPage(t *testing.T) {
 			isolated(t, func(t *testing.T) {
 				w := &walkthrough{site: newSite(t), page: readOperations(t)}
 				w.sh("make build; export PATH=$PWD/bin:$PATH") // the page assumes weir on the workstation
-				w.shop = startPostgres(t).newPair("shop", "orders")
+				if !scenario.groupsAlone {
+					w.shop = startPostgres(t).newPair("shop", "orders")
+				}
 				scenario.run(w)
 				w.requireRan(w.page.in(sections...))
-				count(t, "rows equal in source and sink", w.shop.verify(), 100)
+				if w.shop != nil {
+					count(t, "rows equal in source and sink", w.shop.verify(), 100)
+				}
 			}, env...)
 		})
 	}
@@ -58,7 +65,7 @@ weir changefeed create shop --source postgres://weir@db:5432/shop --sink postgre
 `
 
 func (w *walkthrough) start() clusterStatus {
-	w.follow("Create a cluster", "Prepare the hosts", "Start the hosts")
+	w.follow("Create a cluster", "Prepare the hosts", "Start the hosts", "Add agents")
 	w.sh(createShop)
 	return w.healthy(founders...)
 }
@@ -105,6 +112,34 @@ func (w *walkthrough) destroy(hosts string) {
 		for host in ` + hosts + `; do ssh root@$host rm -r /var/lib/weir/server; done`)
 }
 
+// groups installs, backs up, upgrades and recovers a cluster that has a worker and no agent.
+func (w *walkthrough) groups() {
+	tokens := func() (all []string) {
+		eventually(w.t, func(_ context.Context, t *assert.CollectT) {
+			var list struct {
+				Shards []struct{ Phase, Token string }
+			}
+			w.query(t, "group shards orders", &list)
+			require.Len(t, list.Shards, 4)
+			all = nil
+			for _, shard := range list.Shards {
+				require.Equal(t, "running", shard.Phase)
+				all = append(all, shard.Token)
+			}
+		})
+		return all
+	}
+	w.follow("Create a cluster", "Prepare the hosts", "Start the hosts", "Connect a worker", "Back up")
+	before := tokens()
+	w.sh("cp bin/weir next; echo next >>next; mv next bin/weir; make packages") // the worker runs the old file
+	w.follow("Upgrade", "Raise the feature level")
+	require.Equal(w.t, before, tokens(), "the upgrade has restarted a shard")
+	w.destroy("s1 s2 s3")
+	w.follow("Recover", "From a backup", "Start the recovered cluster")
+	require.NotSubset(w.t, before, tokens())
+	require.NotContains(w.t, strings.ToLower(w.sh("weir status")), "agent")
+}
+
 func (w *walkthrough) maintain() {
 	w.start()
 	w.follow("systemd", "Disk space")
@@ -125,13 +160,13 @@ func (w *walkthrough) maintain() {
 	w.follow("Raise the feature level")
 
 	w.follow("Join a server")
-	w.follow("Prepare the hosts", "Start the hosts")
+	w.follow("Prepare the hosts", "Start the hosts", "Add agents")
 	w.healthy("s1", "s2", "s3", "s4")
-	w.follow("Remove a server")
+	w.follow("Remove an agent", "Remove a server")
 	w.healthy(founders...)
 	w.sh("ip link set s3 down")
 	w.follow("Replace a server")
-	w.follow("Prepare the hosts", "Start the hosts")
+	w.follow("Prepare the hosts", "Start the hosts", "Add agents")
 	w.healthy("s1", "s2", "s5")
 }
 
@@ -152,11 +187,11 @@ func (w *walkthrough) diagnose() {
 func (w *walkthrough) rotateCertificates() {
 	const oldOperator = "weir cluster status --tls-cert leaked/admin.operator.crt --tls-key leaked/admin.operator.key"
 	pids := w.pids()
-	w.follow("Renew certificates")
+	w.follow("Renew certificates", "Renew the agents' certificates")
 	w.sh("cp -r tls leaked; " + oldOperator)
 	rotation := w.page.in("Rotate the CA")
 	w.run(rotation[0])
-	w.follow("Renew certificates")
+	w.follow("Renew certificates", "Renew the agents' certificates")
 	w.run(rotation[1])
 	eventually(w.t, func(_ context.Context, t *assert.CollectT) {
 		output, err := w.try(oldOperator)
@@ -212,7 +247,7 @@ func (w *walkthrough) move() {
 	w.follow("Create a cluster", "Prepare the hosts")
 	w.sh(`for pid in $(cat agent.pids server.pids); do kill $pid; tail --pid $pid -s 0.05 -f /dev/null; done`)
 	w.shop.change()
-	w.follow("Move a loopback cluster to TLS")
+	w.follow("Move a loopback cluster to TLS", "Add agents")
 	after := w.healthy(founders...)
 	require.Equal(w.t, before.Cluster, after.Cluster)
 	require.Greater(w.t, after.Level, before.Level)
@@ -221,7 +256,7 @@ func (w *walkthrough) move() {
 		for n in 1 2 3; do
 			ssh root@s$n "ip addr flush dev eth0 && ip addr add 198.51.100.$n/24 dev eth0 && ip route add default via 198.51.100.200"
 		done`)
-	w.follow("Change addresses")
+	w.follow("Change addresses", "Give agents new addresses")
 	for _, m := range w.healthy(founders...).Members {
 		require.Contains(w.t, m.Address, "198.51.100.")
 	}

@@ -9,7 +9,7 @@ from pathlib import Path
 import weir
 
 SOURCE = Path(weir.__file__).parent
-MANUAL = Path(__file__).parents[3] / "docs/shards/python.md"
+MANUAL = Path(__file__).parents[3] / "docs/reference/python.md"
 
 # What stays replaced in the whole process. The manual also lists what a block changes on its own connection.
 REPLACED = {
