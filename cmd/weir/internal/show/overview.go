@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"iter"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/weir-project/weir/api/weirv1"
@@ -89,6 +90,9 @@ func ConcernRow(c *weirv1.Concern) Concern {
 // NeedsAction reports whether the concern is more than a warning.
 func (c *Concern) NeedsAction() bool { return c.Severity == "action_required" }
 
+// groupManual is the page that has an entry for each concern of a group.
+const groupManual = "https://github.com/weir-project/weir/blob/main/docs/shards/troubleshooting.md#"
+
 // Lines describes the concern: a heading, and indented details. A statement or command stays on one line, to be copied.
 func (c *Concern) Lines() []string {
 	severity := "Warning: "
@@ -103,6 +107,9 @@ func (c *Concern) Lines() []string {
 	}
 	if c.Command != "" {
 		lines = append(lines, "  Command:   "+c.Command)
+	}
+	if c.Group != "" {
+		lines = append(lines, "  Manual:    "+groupManual+strings.ToLower(c.Reason))
 	}
 	return lines
 }

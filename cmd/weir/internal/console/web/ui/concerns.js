@@ -16,6 +16,8 @@ import { barrierLink, link, operatorLink, shardLink, titledNodeLink } from "./li
 import { around } from "./range.js";
 import { copyable, note, toned, toolbar } from "./widgets.js";
 
+const GROUP_MANUAL = "https://github.com/weir-project/weir/blob/main/docs/shards/troubleshooting.md#";
+
 export const concernList = () => query("Overview/ListConcerns", { limit: 50 });
 
 /** @param {api.Concern} concern */
@@ -37,7 +39,7 @@ function remedy(concern) {
 }
 
 /** @param {api.Concern} concern */
-function related({ changefeed, group, shard, barrier, operator, node, server, sinceUnixMs }) {
+function related({ reason, changefeed, group, shard, barrier, operator, node, server, sinceUnixMs }) {
   const objects = Object.entries({ changefeed, group }).filter(([page, name]) => name && page !== route().page);
   return [
     objects.map(([page, name]) => link(href(page, { name }), `${capitalize(page)} ${name}`)),
@@ -47,6 +49,7 @@ function related({ changefeed, group, shard, barrier, operator, node, server, si
     nonzero(operator) && operatorLink(operator, `Operator ${token(operator)}`),
     server && route().page !== "cluster" && link(href("cluster"), "Servers"),
     nonzero(sinceUnixMs) && link(href("events", around(Number(sinceUnixMs))), "Events at that time"),
+    group && h("a", { href: GROUP_MANUAL + encodeURIComponent(reason.toLowerCase()), rel: "noreferrer" }, "Manual"),
   ];
 }
 
