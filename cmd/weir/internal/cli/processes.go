@@ -209,6 +209,9 @@ type agentCmd struct {
 
 	WaitForName time.Duration `default:"5s" help:"How long to wait for the previous incarnation's lease to expire."`
 
+	// Relay maps a server's address to another that leads to it. The demo of weir dev cuts an agent off at such relays.
+	Relay map[string]string `hidden:""`
+
 	Supervise bool `help:"Run the agent as a child process: restart it if it crashes, kill it if it stalls, and report its exit so that failover need not wait for the lease."`
 }
 
@@ -219,7 +222,7 @@ func (c *agentCmd) Run(x *call) error {
 		Node: c.Node, DataDir: c.Data, Servers: c.Servers, Cluster: c.Cluster, Profile: c.Profile, StopTimeout: c.StopTimeout,
 		LedgerFile: c.Ledger, WaitForName: c.WaitForName, MetricsAddress: c.Metrics, HealthAddress: c.Health, Log: x.log,
 		TLS: c.files(), AllowDirs: c.dirs(), AllowHosts: c.AllowHost, ReplayWindow: c.ReplayWindow,
-		Lease: c.Lease,
+		Lease: c.Lease, Relays: c.Relay,
 	}
 	if err := c.checkLease(); err != nil {
 		return err

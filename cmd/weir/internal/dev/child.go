@@ -42,6 +42,7 @@ type child struct {
 	args      []string
 	log       string
 	addresses string // listen addresses, for display
+	link      *link  // only for an agent of the demo "shop"
 
 	mu sync.Mutex // guards the fields below
 	// cmd is the latest process. done is closed once it has been reaped.

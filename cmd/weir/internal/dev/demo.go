@@ -59,6 +59,7 @@ type demo struct {
 	final                      map[string][]byte
 	splitKeys                  []string // candidate split keys of splitTable
 	began                      time.Time
+	seen                       behaviours
 }
 
 // newDemo unpacks the data.
@@ -121,8 +122,11 @@ func (d *demo) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	d.seen = faults.seen
 	return d.verify(ctx, faults)
 }
+
+func (d *demo) conclusion() []string { return d.seen.lines() }
 
 // perform feeds the log, displays progress and injects faults until every dispatcher has caught up.
 func (d *demo) perform(ctx context.Context) (faultResults, error) {
@@ -258,16 +262,12 @@ func (d *demo) verify(ctx context.Context, faults faultResults) (err error) {
 		return err
 	}
 	violations = append(violations, barrierViolations...)
-	rejected, err := countRejections(d.fleet.dir)
-	if err != nil {
-		return err
-	}
-	violations = append(violations, d.evidence(&evidence, rejected, faults)...)
+	violations = append(violations, d.evidence(&evidence, faults)...)
 	if err := d.history(ctx, faults.moved); err != nil {
 		return err
 	}
 	if len(violations) > 0 {
-		return fmt.Errorf("the demo with seed %d failed: %s; its files are kept in %s", d.cfg.Seed, strings.Join(violations, "; "), d.fleet.dir)
+		return errors.New(strings.Join(violations, "; "))
 	}
 	d.out.line("\npassed: the replica equals the source, each barrier was written once and in order, every fault was injected, "+
 		"no old owner wrote after the next one (seed %d)", d.cfg.Seed)
@@ -275,14 +275,13 @@ func (d *demo) verify(ctx context.Context, faults faultResults) (err error) {
 }
 
 // evidence prints a summary of the sink's ledger and returns the violations in it.
-func (d *demo) evidence(e *Evidence, rejected Rejections, faults faultResults) (violations []string) {
+func (d *demo) evidence(e *Evidence, faults faultResults) (violations []string) {
 	d.out.line("\nfaults injected during replication:")
 	for _, w := range faults.summaries {
 		d.out.line("  %s", w)
 	}
 	d.out.line("the sink's write ledger:")
 	d.out.line("  %d accepted batches with %d changes, %d handovers between epochs", e.Batches, e.Rows, len(e.Handovers))
-	d.out.line("  %d stale writes rejected at the sink, %d blocked by an expired lease", rejected.AtSink, rejected.AtGate)
 	smallest, ok := e.Smallest()
 	if !ok {
 		return []string{"no handover was seen"}

@@ -1,15 +1,11 @@
 package dev
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"database/sql"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -203,53 +199,4 @@ func keys(r keyRange) string {
 		end = keycode.Describe(r.end)
 	}
 	return "[" + start + ", " + end + ")"
-}
-
-// Rejections counts the sink calls that fencing stopped.
-type Rejections struct {
-	// AtSink counts stale fencing tokens, AtGate expired leases.
-	AtSink, AtGate int
-}
-
-// countRejections reads the agents' own ledgers.
-func countRejections(dir string) (Rejections, error) {
-	var r Rejections
-	paths, err := filepath.Glob(filepath.Join(dir, "*.ledger.ndjson"))
-	if err != nil {
-		return r, fmt.Errorf("find ledgers: %w", err)
-	}
-	for _, path := range paths {
-		if err := r.count(path); err != nil {
-			return r, err
-		}
-	}
-	return r, nil
-}
-
-// count reads one ledger. It skips a truncated line, which a killed process may leave.
-func (r *Rejections) count(path string) error {
-	file, err := os.Open(path)
-	if err != nil {
-		return fmt.Errorf("read ledger: %w", err)
-	}
-	defer func() { _ = file.Close() }() // read-only
-	const longest = 1 << 20
-	lines := bufio.NewScanner(file)
-	lines.Buffer(nil, longest)
-	for lines.Scan() {
-		var l struct{ Event, Outcome string }
-		if json.Unmarshal(lines.Bytes(), &l) != nil || l.Event != "outcome" {
-			continue
-		}
-		switch l.Outcome {
-		case "fenced":
-			r.AtSink++
-		case "refused":
-			r.AtGate++
-		}
-	}
-	if err := lines.Err(); err != nil {
-		return fmt.Errorf("read ledger %s: %w", path, err)
-	}
-	return nil
 }

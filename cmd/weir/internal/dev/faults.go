@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/weir-project/weir/api/weirv1"
@@ -52,8 +51,9 @@ type faultResults struct {
 	moved uint64
 	// from and to are the epochs of the moved dispatcher before and after.
 	from, to  uint64
-	victims   []*weirv1.Dispatcher // dispatchers of killed nodes, as of the kill
+	victims   []*weirv1.Dispatcher // dispatchers of lost nodes, as of the fault
 	summaries []string             // one line for each fault
+	seen      behaviours
 }
 
 // step is one fault, injected at a fraction of the log or, if event is set, once that DDL event's barrier opens.
@@ -71,9 +71,9 @@ func (d *demo) steps() []step {
 		return step{d.feed.before(e), fsm.Position{TS: e.ts, Stage: fsm.StageDDL}, what, do}
 	}
 	steps := []step{
-		{d.plan.move, fsm.Position{}, "move a dispatcher", d.move},
+		{d.plan.move, fsm.Position{}, "race to move a dispatcher", d.move},
 		{d.plan.split, fsm.Position{}, "split a dispatcher", d.split},
-		{d.plan.owner, fsm.Position{}, "kill the node with most work", d.killOwner},
+		{d.plan.owner, fsm.Position{}, "cut off the node with most work", d.cutOffOwner},
 		at(eventAddColumn, "kill the node of the trigger while a column is added", d.killTrigger),
 		{d.plan.leader, fsm.Position{}, "kill the leader", d.killLeader},
 		{d.plan.merge, fsm.Position{}, "merge dispatchers", d.merge},
@@ -153,62 +153,70 @@ func (d *demo) untilEvery(ctx context.Context, period, limit time.Duration, cond
 	}
 }
 
-// move moves a dispatcher of splitTable to another node and waits for the operator.
+// move lets several moves race for a dispatcher of splitTable, waits for the winner, and then reports in the name of the former owner.
 func (d *demo) move(ctx context.Context, r *faultResults) error {
 	var chosen *weirv1.Dispatcher
-	var to string
-	err := d.until(ctx, faultLimit, func(ctx context.Context) (bool, error) {
-		var err error
-		chosen, to, err = d.choose(ctx)
-		return chosen != nil, err
-	})
-	if err != nil {
-		return err
-	}
+	var winners []*weirv1.Admission
 	began := time.Now()
-	admitted, err := d.api.AdmitOperator(ctx, &weirv1.OperatorSpec{
-		Kind: weirv1.OperatorKind_OPERATOR_KIND_MOVE, Dispatcher: chosen.GetId(), From: chosen.GetNode(), To: to, ExpectEpoch: chosen.GetEpoch(),
+	// All requests lose if the scheduler has just moved the dispatcher itself. The race is then repeated.
+	err := d.until(ctx, faultLimit, func(ctx context.Context) (_ bool, err error) {
+		var destinations []string
+		chosen, destinations, err = d.choose(ctx)
+		if chosen == nil {
+			return false, err
+		}
+		d.logf("%d moves race for dispatcher %d, keys %s, on %s", racers, chosen.GetId(), show.Keys(chosen.GetSpan()), chosen.GetNode())
+		winners, err = d.race(ctx, chosen, destinations)
+		return len(winners) > 0, err
 	})
 	if err != nil {
 		return err
 	}
-	d.logf("moving dispatcher %d, keys %s, from %s to %s (operator %s)",
-		chosen.GetId(), show.Keys(chosen.GetSpan()), chosen.GetNode(), to, show.Token(admitted.GetOpId()))
-	waited, cancel := context.WithTimeout(ctx, faultLimit)
-	defer cancel()
-	o, err := d.api.WaitOperator(waited, admitted.GetOpId())
+	if len(winners) > 1 {
+		return fmt.Errorf("%d of the %d racing moves were admitted", len(winners), racers)
+	}
+	o, err := d.awaitDone(ctx, winners[0])
 	if err != nil {
 		return err
-	}
-	if o.GetResult() != weirv1.OperatorResult_OPERATOR_RESULT_DONE {
-		return fmt.Errorf("operator %s ended %s: %s %s", show.Token(o.GetId()), show.OperatorRow(o).Result, o.GetReason(), o.GetDetail())
 	}
 	r.moved = chosen.GetId()
 	r.from = chosen.GetEpoch()
 	r.to = o.GetEpoch()
-	text := fmt.Sprintf("dispatcher %d was moved from %s to %s in %s", chosen.GetId(), chosen.GetNode(), to, since(began))
+	r.seen.admission = fmt.Sprintf("of %d simultaneous moves of dispatcher %d, one was admitted and %d were rejected.", racers, r.moved, racers-1)
+	text := fmt.Sprintf("dispatcher %d was moved from %s to %s in %s", chosen.GetId(), chosen.GetNode(), o.GetTo(), since(began))
 	r.summaries = append(r.summaries, text)
 	d.logf("%s, epoch %s -> %s", text, show.Token(r.from), show.Token(r.to))
-	return nil
+	return d.checkOwnerCheck(ctx, r, chosen, o.GetTo())
 }
 
-// choose picks a running dispatcher of the split table, and a destination.
-func (d *demo) choose(ctx context.Context) (*weirv1.Dispatcher, string, error) {
+// awaitDone waits for an operator to succeed.
+func (d *demo) awaitDone(ctx context.Context, admitted *weirv1.Admission) (*weirv1.Operator, error) {
+	ctx, cancel := context.WithTimeout(ctx, faultLimit)
+	defer cancel()
+	o, err := d.api.WaitOperator(ctx, admitted.GetOpId())
+	if err == nil && o.GetResult() != weirv1.OperatorResult_OPERATOR_RESULT_DONE {
+		return nil, fmt.Errorf("operator %s ended %s: %s %s", show.Token(o.GetId()), show.OperatorRow(o).Result, o.GetReason(), o.GetDetail())
+	}
+	return o, err
+}
+
+// choose picks a running dispatcher of the split table, and its possible destinations.
+func (d *demo) choose(ctx context.Context) (*weirv1.Dispatcher, []string, error) {
 	return d.chooseFrom(ctx, func(one *weirv1.Dispatcher) bool { return one.GetTable() == splitTable })
 }
 
-// chooseFrom picks a running dispatcher among the wanted ones, and a live node that does not have it.
-func (d *demo) chooseFrom(ctx context.Context, wanted func(*weirv1.Dispatcher) bool) (*weirv1.Dispatcher, string, error) {
+// chooseFrom picks a running dispatcher among the wanted ones, and returns the live nodes that do not have it, in random order.
+func (d *demo) chooseFrom(ctx context.Context, wanted func(*weirv1.Dispatcher) bool) (*weirv1.Dispatcher, []string, error) {
 	all, err := d.dispatchers(ctx)
 	if err != nil {
-		return nil, "", err
+		return nil, nil, err
 	}
 	all = slices.DeleteFunc(all, func(one *weirv1.Dispatcher) bool {
 		return !wanted(one) || one.GetPhase() != weirv1.Phase_PHASE_RUNNING || one.GetOperator() != 0
 	})
 	nodes, err := d.api.Nodes(ctx, nil)
 	if err != nil || len(all) == 0 {
-		return nil, "", err
+		return nil, nil, err
 	}
 	chosen := all[d.plan.rng.IntN(len(all))]
 	var others []string
@@ -218,15 +226,16 @@ func (d *demo) chooseFrom(ctx context.Context, wanted func(*weirv1.Dispatcher) b
 		}
 	}
 	if len(others) == 0 {
-		return nil, "", nil
+		return nil, nil, nil
 	}
-	return chosen, others[d.plan.rng.IntN(len(others))], nil
+	d.plan.rng.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
+	return chosen, others, nil
 }
 
 // split splits a dispatcher of splitTable in two.
 func (d *demo) split(ctx context.Context, r *faultResults) error {
 	return d.admit(ctx, r, "split", func(ctx context.Context) (*weirv1.OperatorSpec, error) {
-		chosen, to, err := d.choose(ctx)
+		chosen, destinations, err := d.choose(ctx)
 		if err != nil || chosen == nil {
 			return nil, err
 		}
@@ -236,7 +245,7 @@ func (d *demo) split(ctx context.Context, r *faultResults) error {
 		}
 		return &weirv1.OperatorSpec{
 			Kind: weirv1.OperatorKind_OPERATOR_KIND_SPLIT, Dispatcher: chosen.GetId(), SplitKeys: [][]byte{[]byte(key)},
-			Targets: []string{"", to}, ExpectEpoch: chosen.GetEpoch(),
+			Targets: []string{"", destinations[0]}, ExpectEpoch: chosen.GetEpoch(),
 		}, nil
 	})
 }
@@ -276,13 +285,11 @@ func (d *demo) merge(ctx context.Context, r *faultResults) error {
 // barrier.
 func (d *demo) moveTrigger(ctx context.Context, r *faultResults) error {
 	return d.admit(ctx, r, "move of the trigger", func(ctx context.Context) (*weirv1.OperatorSpec, error) {
-		chosen, to, err := d.chooseFrom(ctx, func(one *weirv1.Dispatcher) bool { return one.GetTrigger() })
+		chosen, destinations, err := d.chooseFrom(ctx, func(one *weirv1.Dispatcher) bool { return one.GetTrigger() })
 		if err != nil || chosen == nil {
 			return nil, err
 		}
-		return &weirv1.OperatorSpec{
-			Kind: weirv1.OperatorKind_OPERATOR_KIND_MOVE, Dispatcher: chosen.GetId(), From: chosen.GetNode(), To: to, ExpectEpoch: chosen.GetEpoch(),
-		}, nil
+		return moveOf(chosen, destinations[0]), nil
 	})
 }
 
@@ -305,165 +312,13 @@ func (d *demo) admit(
 		return err
 	}
 	d.logf("%s: operator %s is admitted", what, show.Token(admitted.GetOpId()))
-	waited, cancel := context.WithTimeout(ctx, faultLimit)
-	defer cancel()
-	o, err := d.api.WaitOperator(waited, admitted.GetOpId())
+	o, err := d.awaitDone(ctx, admitted)
 	if err != nil {
 		return err
-	}
-	if o.GetResult() != weirv1.OperatorResult_OPERATOR_RESULT_DONE {
-		return fmt.Errorf("operator %s ended %s: %s %s", show.Token(o.GetId()), show.OperatorRow(o).Result, o.GetReason(), o.GetDetail())
 	}
 	text := fmt.Sprintf("%s of dispatcher %d was done in %s", what, o.GetDispatcher(), since(began))
 	r.summaries = append(r.summaries, text)
 	d.logf("%s", text)
-	return nil
-}
-
-// killTrigger kills the node on which the trigger runs.
-func (d *demo) killTrigger(ctx context.Context, r *faultResults) error {
-	return d.killNode(ctx, r, func(all []*weirv1.Dispatcher) string {
-		for _, one := range all {
-			if one.GetTrigger() {
-				return one.GetNode()
-			}
-		}
-		return ""
-	})
-}
-
-// killOwner kills the node with most work.
-func (d *demo) killOwner(ctx context.Context, r *faultResults) error {
-	return d.killNode(ctx, r, busiest)
-}
-
-// killNode kills the chosen node, waits until its dispatchers run elsewhere, and restarts it.
-func (d *demo) killNode(ctx context.Context, r *faultResults, choose func([]*weirv1.Dispatcher) string) error {
-	var victim *child
-	var victims []*weirv1.Dispatcher
-	err := d.until(ctx, faultLimit, func(ctx context.Context) (bool, error) {
-		all, err := d.dispatchers(ctx)
-		if err != nil {
-			return false, err
-		}
-		name := choose(all)
-		victims = slices.DeleteFunc(all, func(one *weirv1.Dispatcher) bool { return one.GetNode() != name })
-		victim = d.fleet.byName(name)
-		return victim != nil && victim.running(), nil
-	})
-	if err != nil {
-		return err
-	}
-	pid, began := victim.pid(), time.Now()
-	if !victim.kill() {
-		return fmt.Errorf("node %s (pid %d) exited before it could be killed: %s", victim.name, pid, victim.exitStatus())
-	}
-	d.logf("kill -9 of node %s (pid %d), the owner of %d dispatchers: %s", victim.name, pid, len(victims), ids(victims))
-	r.victims = append(r.victims, victims...)
-	err = d.until(ctx, faultLimit, func(ctx context.Context) (bool, error) { return d.takenOver(ctx, victims) })
-	if err != nil {
-		return fmt.Errorf("the dispatchers %s of node %s do not run elsewhere: %w", ids(victims), victim.name, err)
-	}
-	text := fmt.Sprintf("%d dispatchers of killed node %s ran elsewhere after %s", len(victims), victim.name, since(began))
-	r.summaries = append(r.summaries, text)
-	d.logf("%s", text)
-	return d.restart(ctx, victim, func(ctx context.Context) (bool, error) {
-		nodes, err := d.api.Nodes(ctx, nil)
-		return slices.ContainsFunc(nodes, func(n *weirv1.Node) bool {
-			return n.GetName() == victim.name && n.GetStatus() == weirv1.NodeStatus_NODE_STATUS_LIVE && n.GetLease().GetGateOpen()
-		}), err
-	})
-}
-
-func busiest(all []*weirv1.Dispatcher) string {
-	load := map[string]int{}
-	for _, one := range all {
-		if one.GetPhase() == weirv1.Phase_PHASE_RUNNING {
-			load[one.GetNode()]++
-		}
-	}
-	name := ""
-	for _, one := range all { // id order breaks ties deterministically
-		if n := one.GetNode(); n != "" && (name == "" || load[n] > load[name]) {
-			name = n
-		}
-	}
-	return name
-}
-
-func ids(all []*weirv1.Dispatcher) string {
-	words := make([]string, len(all))
-	for i, one := range all {
-		words[i] = fmt.Sprint(one.GetId())
-	}
-	return strings.Join(words, ", ")
-}
-
-// takenOver reports whether each dispatcher that still exists runs under a later epoch.
-func (d *demo) takenOver(ctx context.Context, before []*weirv1.Dispatcher) (bool, error) {
-	all, err := d.dispatchers(ctx)
-	if err != nil {
-		return false, err
-	}
-	for _, b := range before {
-		at := slices.IndexFunc(all, func(one *weirv1.Dispatcher) bool { return one.GetId() == b.GetId() })
-		if at < 0 {
-			continue // its table was dropped meanwhile
-		}
-		if one := all[at]; one.GetEpoch() <= b.GetEpoch() || one.GetPhase() != weirv1.Phase_PHASE_RUNNING {
-			return false, nil
-		}
-	}
-	return true, nil
-}
-
-// killLeader kills the leader, waits for the next one, and starts the server again.
-func (d *demo) killLeader(ctx context.Context, r *faultResults) error {
-	var victim *child
-	var term uint64
-	err := d.until(ctx, faultLimit, func(ctx context.Context) (bool, error) {
-		status, err := d.api.Status(ctx, false, nil)
-		victim, term = d.fleet.byName(status.GetLeader()), status.GetTerm()
-		return victim != nil && victim.running(), err
-	})
-	if err != nil {
-		return err
-	}
-	pid, began := victim.pid(), time.Now()
-	if !victim.kill() {
-		return fmt.Errorf("server %s (pid %d) exited before it could be killed: %s", victim.name, pid, victim.exitStatus())
-	}
-	d.logf("kill -9 of server %s (pid %d), the leader of term %d", victim.name, pid, term)
-	var next *weirv1.GetStatusResponse
-	err = d.until(ctx, faultLimit, func(ctx context.Context) (bool, error) {
-		var err error
-		next, err = d.api.Status(ctx, false, nil)
-		return next.GetTerm() > term && next.GetLeader() != "" && next.GetLeader() != victim.name, err
-	})
-	if err != nil {
-		return fmt.Errorf("no new leader: %w", err)
-	}
-	text := fmt.Sprintf("server %s became leader, in term %d, %s after the leader %s was killed",
-		next.GetLeader(), next.GetTerm(), since(began), victim.name)
-	r.summaries = append(r.summaries, text)
-	d.logf("%s", text)
-	return d.restart(ctx, victim, func(ctx context.Context) (bool, error) {
-		status, err := d.api.Status(ctx, true, nil)
-		return slices.ContainsFunc(status.GetMembers(), func(m *weirv1.Member) bool {
-			return m.GetId() == victim.name && m.GetReachable() && m.GetInContact()
-		}), err
-	})
-}
-
-// restart starts a killed child as a new process and waits until it has joined.
-func (d *demo) restart(ctx context.Context, c *child, joined func(context.Context) (bool, error)) error {
-	if err := d.fleet.start(c); err != nil {
-		return err
-	}
-	d.logf("%s %s is restarted (pid %d)", c.role, c.name, c.pid())
-	if err := d.until(ctx, faultLimit, joined); err != nil {
-		return fmt.Errorf("%s %s has not rejoined: %w", c.role, c.name, err)
-	}
 	return nil
 }
 

@@ -74,6 +74,12 @@ func newFleet(ctx context.Context, cfg *Config, dir string) (*fleet, error) {
 		f.add(roleAgent, name, "",
 			"--node", name, "--data", filepath.Join(dir, name), "--servers", strings.Join(f.state.Servers, ","), "--profile", cfg.Profile,
 			"--ledger", ledgerPath(dir, name), "--stop-timeout", (stopLimit / 2).String())
+		if cfg.Demo != "" {
+			if err := f.byName(name).connectThroughLink(ctx, f.state.Servers); err != nil {
+				f.releasePorts()
+				return nil, err
+			}
+		}
 	}
 	f.spawner = spawn.New()
 	return f, nil
@@ -196,8 +202,17 @@ func (f *fleet) stop(force <-chan struct{}) []string {
 		}
 	}
 	f.spawner.Close()
-	_ = f.claim.Close() // nothing was written to it
+	f.releasePorts()
 	return late
+}
+
+func (f *fleet) releasePorts() {
+	_ = f.claim.Close() // nothing was written to it
+	for _, c := range f.children {
+		if c.link != nil {
+			c.link.close()
+		}
+	}
 }
 
 // table prints the child processes.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/api/client"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // Run starts the cluster, runs the demo if configured, and serves until ctx is canceled. It returns once every child has
@@ -101,11 +102,18 @@ func (f *fleet) live(ctx context.Context, cfg *Config, c *client.Client, out *sc
 	}
 	wg.Go(func() { f.watch(ctx, c, d.logf) })
 	wg.Go(func() { f.restartServers(ctx, d.logf) })
-	if err := d.run(ctx); err != nil || cfg.Exit {
-		return err
+	if err := d.run(ctx); err != nil {
+		return advice.Errorf("the demo with seed %d failed: %w", cfg.Seed, err).Next("read the logs in %s, and repeat it with: --seed %d", f.dir, cfg.Seed)
 	}
-	f.examples(out, cfg)
-	<-ctx.Done()
+	if !cfg.Exit {
+		f.examples(out, cfg)
+	}
+	for _, line := range d.conclusion() {
+		out.line("%s", line)
+	}
+	if !cfg.Exit {
+		<-ctx.Done()
+	}
 	return nil
 }
 
@@ -113,6 +121,8 @@ func (f *fleet) live(ctx context.Context, cfg *Config, c *client.Client, out *sc
 type demonstration interface {
 	run(ctx context.Context) error
 	logf(format string, args ...any)
+	// conclusion returns the lines that end the output of a run that has passed.
+	conclusion() []string
 }
 
 func (f *fleet) chooseDemo(ctx context.Context, cfg *Config, c *client.Client, out *screen) (demonstration, error) {

@@ -46,6 +46,8 @@ func (d *shardDemo) logf(format string, args ...any) {
 	d.out.line("%5.1fs  "+format, append([]any{time.Since(d.began).Seconds()}, args...)...)
 }
 
+func (d *shardDemo) conclusion() []string { return nil }
+
 // queues is also the count that the group is resized to.
 func (d *shardDemo) queues() int { return 2 * shardsPerWorker * d.cfg.Agents }
 
@@ -56,7 +58,7 @@ func (d *shardDemo) run(ctx context.Context) (err error) {
 	}
 	defer func() { err = errors.Join(err, d.db.Close()) }()
 	if err := d.perform(ctx); err != nil {
-		return fmt.Errorf("the demo with seed %d failed: %w; its files are kept in %s", d.cfg.Seed, err, d.fleet.dir)
+		return err
 	}
 	d.out.line("\npassed: every job was written once and in order, and no old owner wrote after the next one (seed %d)", d.cfg.Seed)
 	return nil

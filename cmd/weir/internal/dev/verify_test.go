@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -39,10 +40,9 @@ func TestLedgerCheckFindsViolations(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			var out bytes.Buffer
 			d := &demo{out: newScreen(&out, false)}
-			violations := d.evidence(&c.evidence, Rejections{AtSink: 3}, faults)
+			violations := d.evidence(&c.evidence, faults)
 			if c.says == "" {
 				require.Empty(t, violations)
-				require.Contains(t, out.String(), "3 stale writes rejected at the sink")
 				require.Contains(t, out.String(), "1ms: t [-inf, +inf) from n1 (epoch 0.2) to n2 (epoch 0.5)")
 				return
 			}
@@ -52,19 +52,37 @@ func TestLedgerCheckFindsViolations(t *testing.T) {
 	}
 }
 
-func TestCountRejections(t *testing.T) {
-	dir := t.TempDir()
-	lines := `{"event":"attempt","outcome":""}
-{"event":"outcome","outcome":"accepted"}
-{"event":"outcome","outcome":"fenced"}
-{"event":"gate","outcome":"fenced"}
-{"event":"outcome","outcome":"refused"}
-{"event":"outcome","outc`
-	require.NoError(t, os.WriteFile(ledgerPath(dir, "n1"), []byte(lines), 0o600))
-	require.NoError(t, os.WriteFile(ledgerPath(dir, "n2"), []byte(`{"event":"outcome","outcome":"fenced"}`+"\n"), 0o600))
-	r, err := countRejections(dir)
-	require.NoError(t, err)
-	require.Equal(t, Rejections{AtSink: 2, AtGate: 1}, r)
+func TestSelfFencingIsJudgedByTheAgentsLedgers(t *testing.T) {
+	const (
+		earlierClaim = `{"event":"attempt","incarnation":"0.2","call":"claim","dispatcher":7,"begun":50}`
+		otherClaim   = `{"event":"attempt","incarnation":"0.2","call":"claim","dispatcher":8,"begun":150}`
+		write        = `{"event":"outcome","incarnation":"0.1","call":"write","dispatcher":7,"allowed":190}`
+		closed       = `{"event":"gate","incarnation":"0.1","edge":"closed","deadline":200}`
+		claim        = `{"event":"attempt","incarnation":"0.2","call":"claim","dispatcher":7,"begun":230}`
+	)
+	for name, c := range map[string]struct {
+		lines []string
+		says  string
+	}{
+		"right":            {[]string{earlierClaim, otherClaim, write, closed, claim, `{"event":"outc`}, ""},
+		"no successor":     {[]string{earlierClaim, write, closed}, "no successor"},
+		"never stopped":    {[]string{claim}, "did not stop itself"},
+		"an earlier lapse": {[]string{strings.Replace(closed, "200", "90", 1), claim}, "did not stop itself"},
+		"a late write":     {[]string{closed, strings.Replace(write, "190", "210", 1), claim}, "did not stop itself"},
+		"an early claim":   {[]string{write, closed, strings.Replace(claim, "230", "200", 1)}, "before its lease had ended"},
+	} {
+		dir := t.TempDir()
+		require.NoError(t, os.WriteFile(ledgerPath(dir, "n1"), []byte(strings.Join(c.lines, "\n")), 0o600))
+		events, err := readAgentEvents(dir)
+		require.NoError(t, err)
+		margin, err := fencingMargin(events, "0.1", []*weirv1.Dispatcher{{Id: 7}}, 100)
+		if c.says != "" {
+			require.ErrorContains(t, err, c.says, name)
+			continue
+		}
+		require.NoError(t, err)
+		require.EqualValues(t, 30, margin)
+	}
 }
 
 // An agent is killed if and only if it is stalled.

@@ -41,15 +41,23 @@ func (f *fleet) watch(ctx context.Context, p *client.Client, logf func(format st
 			continue
 		}
 		for _, n := range nodes {
-			c := f.byName(n.GetName())
-			if c == nil || c.role != roleAgent || !c.running() {
-				continue
-			}
-			if why := w.stallReason(n, c.pid(), time.Now()); why != "" && c.kill() {
-				logf("agent %s (pid %d) %s: killed to release its SQLite locks; restart it with: %s",
-					c.name, c.pid(), why, commandLine(f.program, c))
-			}
+			f.killIfStalled(&w, n, logf)
 		}
+	}
+}
+
+func (f *fleet) killIfStalled(w *watcher, n *weirv1.Node, logf func(format string, args ...any)) {
+	c := f.byName(n.GetName())
+	if c == nil || c.role != roleAgent || !c.running() {
+		return
+	}
+	if c.link != nil && c.link.partitioned.Load() {
+		delete(w.seen, c.name) // it is silent for a good reason, and will get as long as a new process to register again
+		return
+	}
+	if why := w.stallReason(n, c.pid(), time.Now()); why != "" && c.kill() {
+		logf("agent %s (pid %d) %s: killed to release its SQLite locks; restart it with: %s",
+			c.name, c.pid(), why, commandLine(f.program, c))
 	}
 }
 

@@ -1,10 +1,12 @@
 package serve
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"os"
 	"slices"
 	"time"
@@ -142,7 +144,13 @@ func reasonOf(err error) string {
 }
 
 func (cfg *AgentConfig) connect(store *identity.Store, logger hclog.Logger) (*client.Client, error) {
-	return client.New(client.Config{
+	config := client.Config{
 		Addresses: cfg.Servers, By: cfg.Node, Credentials: grpctls.New(store, nil), OneCluster: true, Cluster: cfg.Cluster, Logger: logger,
-	})
+	}
+	if len(cfg.Relays) > 0 {
+		config.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "tcp", cmp.Or(cfg.Relays[address], address))
+		}
+	}
+	return client.New(config)
 }

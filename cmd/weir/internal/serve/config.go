@@ -67,6 +67,8 @@ type AgentConfig struct {
 	DataDir string
 	// Servers are gRPC addresses of control-plane servers.
 	Servers []string
+	// Relays has the address to dial in place of a server's own, for those that have one.
+	Relays map[string]string
 	// TLS secures the connections to the servers, and the metrics port.
 	TLS identity.Files
 	// store, if set, holds the credentials of the server of the same process.
