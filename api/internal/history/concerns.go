@@ -29,6 +29,8 @@ type openConcern struct {
 	*weirv1.Concern
 	patience  int   // observations from which it must still be missing
 	missingMS int64 // when it was first missing, or 0
+	// begunMS is the time of its first event. The concern's own date may be older, as for a series of failures that has had good spells.
+	begunMS int64
 }
 
 // concernTracker turns successive lists of concerns into the events of their beginnings and ends. It stores the open concerns
@@ -57,7 +59,7 @@ func (t *concernTracker) update(s *store, meta fsm.Meta, current []*weirv1.Conce
 		}
 		delete(t.open, k)
 		e := concernEvent(c.Concern, kindResolved, c.missingMS)
-		e.Summary = "Ended after " + duration(c.missingMS-c.GetSinceUnixMs()) + ": " + e.GetSummary()
+		e.Summary = "Ended after " + duration(c.missingMS-c.begunMS) + ": " + e.GetSummary()
 		events = append(events, e)
 	}
 	if len(events) == 0 {
@@ -94,7 +96,8 @@ func (t *concernTracker) begin(current []*weirv1.Concern, previousMS, nowMS int6
 			size += proto.Size(open.Concern)
 			similar[like(c)]++
 			// An older start may precede the end of the same concern, and the events would then be out of order.
-			events = append(events, beginning(c, max(open.GetSinceUnixMs(), previousMS)))
+			open.begunMS = max(open.GetSinceUnixMs(), previousMS)
+			events = append(events, beginning(c, open.begunMS))
 		case c.GetSeverity() > open.GetSeverity():
 			open.Severity = c.GetSeverity()
 			events = append(events, beginning(c, nowMS))
@@ -145,7 +148,7 @@ func decodeConcerns(r *record) map[concernKey]*openConcern {
 		return open
 	}
 	for _, c := range list.GetConcerns() {
-		open[concernKey{c.GetReason(), c.GetSubject()}] = &openConcern{Concern: c, patience: inheritedEndedAfter}
+		open[concernKey{c.GetReason(), c.GetSubject()}] = &openConcern{Concern: c, patience: inheritedEndedAfter, begunMS: c.GetSinceUnixMs()}
 	}
 	return open
 }

@@ -235,6 +235,19 @@ func TestConcernsPassToTheNextLeader(t *testing.T) {
 	require.Equal(t, []string{"A lasts.", "B ends.", "Ended after 15s: B ends.", "A is worse."}, summaries)
 }
 
+func TestRecurringConcernLastsFromItsOwnBeginning(t *testing.T) {
+	r := newRig(t)
+	for range 2 {
+		r.current = []*weirv1.Concern{{Reason: "A", Subject: "a", Summary: "A fails.", Severity: warning, SinceUnixMs: epochMS}}
+		r.rounds(3)
+		r.current = nil
+		r.rounds(10)
+	}
+	ends := r.events(kindResolved)
+	require.Len(t, ends, 2)
+	require.Equal(t, ends[0].GetSummary(), ends[1].GetSummary())
+}
+
 // BenchmarkApplied measures what history adds to a log entry of 256 admissions.
 func BenchmarkApplied(b *testing.B) {
 	r := newRig(b)
