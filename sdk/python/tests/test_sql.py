@@ -72,13 +72,14 @@ def test_nothing_commits_after_an_error_or_a_lapse(store):
 
 
 @pytest.mark.parametrize("store", ["psycopg2", "pymysql"], indirect=True)
-def test_a_claim_spares_a_session_that_is_not_a_workers(store):
+def test_a_claim_names_and_spares_a_session_that_is_not_a_workers(store):
     store.write(store.shard(1), 1)
     successor = store.shard(2)
     with closing(store.connect()) as other:
         other.cursor().execute(f"SELECT 1 FROM weir_shard_fence WHERE table_name = '{store.group}/0' FOR UPDATE")
         threading.Timer(0.5, successor.stopping.set).start()
-        with pytest.raises(weir.WeirError, match="SHARD_CLAIM_BLOCKED"):
+        session = other.get_backend_pid() if hasattr(other, "get_backend_pid") else other.thread_id()
+        with pytest.raises(weir.WeirError, match=rf"SHARD_CLAIM_BLOCKED.*session (\d+, )*{session}\b"):
             store.write(successor, 2)
         other.commit()
 

@@ -6,7 +6,7 @@ import secrets
 import threading
 from abc import ABC, abstractmethod
 from collections.abc import Iterator, Sequence
-from contextlib import AbstractContextManager, closing, contextmanager, nullcontext
+from contextlib import AbstractContextManager, closing, contextmanager, nullcontext, suppress
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
@@ -193,8 +193,8 @@ class Link(ABC):
         return f"{blocker}, which is being terminated; check the database if this lasts"
 
 
-def _other_session(row: Row) -> str:
-    return f"the row {row.name!r} of {sql.TABLE} is locked by a session that is not known to be a worker's; end it"
+def _other_session(row: Row, session: str) -> str:
+    return f"the row {row.name!r} of {sql.TABLE} is locked by {session}; end that transaction"
 
 
 def attribute(connection: Any, name: str, value: object) -> AbstractContextManager[None]:
@@ -217,6 +217,11 @@ def _changed(connection: Any, name: str, value: object) -> Iterator[None]:
     setattr(connection, name, previous)
 
 
+def _fenced_by_release_030(row: Row, lockers: list[tuple[Any, ...]]) -> bool:
+    """That release takes no advisory lock, so its transactions are recognized by ruling out everything else."""
+    return not row.layout and all(only_locks and multi == lockers[0][2] for _, _, multi, only_locks in lockers)
+
+
 class PostgreSQL(Link):
     kind = "postgresql"
     tables = sql.POSTGRES_TABLES
@@ -232,20 +237,22 @@ class PostgreSQL(Link):
         self.execute(sql.POSTGRES_UPDATE, rows=rows, condition=condition, assignment=assignment)
 
     def preempt(self, row: Row) -> str:
-        blocker = _other_session(row)
         sessions = self.query(sql.POSTGRES_FENCED_SESSIONS, row=self.literal(row.name))
-        for pid, transaction, *_ in sessions or self._unmarked_sessions(row):
+        if not sessions:
+            sessions = self.query(sql.POSTGRES_ROW_LOCKERS, row=self.literal(row.name))
+            if sessions and not _fenced_by_release_030(row, sessions):
+                return _other_session(row, self._session_name(int(sessions[0][0])))
+        blocker = _other_session(row, "a prepared transaction, or one that has just ended")
+        for pid, transaction, *_ in sessions:
             blocker = self._terminated(
                 row, "pg_signal_backend", sql.POSTGRES_TERMINATE, pid=int(pid), transaction=self.literal(transaction),
                 row=self.literal(row.name), epoch=row.token,
             )
         return blocker
 
-    def _unmarked_sessions(self, row: Row) -> list[tuple[Any, ...]]:
-        """Finds the transactions of release 0.3.0, which take no advisory lock. If in doubt, it returns none."""
-        sessions = [] if row.layout else self.query(sql.POSTGRES_ROW_LOCKERS, row=self.literal(row.name))
-        certain = all(only_locks and multi == sessions[0][2] for _, _, multi, only_locks in sessions)
-        return sessions if certain else []
+    def _session_name(self, pid: int) -> str:
+        details = self.query(sql.POSTGRES_DESCRIBE, pid=pid)
+        return f"session {pid} ({details[0][0] if details else ''})"
 
     def may_have_committed(self) -> bool:
         return True  # the server never leaves a transaction by itself, so a call has bypassed the guard
@@ -346,7 +353,15 @@ class MySQL(Link):
             return self._terminated(row, "CONNECTION_ADMIN", f"KILL {session}")
         if session and not row.layout:
             return f"the earlier owner {row.worker} of release 0.3.0 probably blocks in session {session}; end it"
-        return _other_session(row)
+        return _other_session(row, f"a session that is not a worker's{self._likely_lockers()}")
+
+    def _likely_lockers(self) -> str:
+        oldest = []
+        with suppress(Exception):  # the query needs the privilege PROCESS
+            oldest = [str(session) for session, in self.query(sql.MYSQL_OLDEST_LOCKERS)]
+        if not oldest:
+            return ", which an administrator can find in information_schema.innodb_trx"
+        return f" (the oldest with row locks: session {', '.join(oldest)})"
 
     def _mark(self, row: Row, level: str) -> list[tuple[Any, ...]]:
         self.execute(f"SET TRANSACTION ISOLATION LEVEL READ {level}")  # for the next statement only
@@ -435,7 +450,7 @@ class SQLite(Link):
         self.execute(sql.SQLITE_UPDATE, rows=rows, condition=condition, assignment=assignment)
 
     def preempt(self, row: Row) -> str:
-        return _other_session(row)
+        return _other_session(row, "another process")
 
     def transacting(self) -> AbstractContextManager[None]:
         # If SQLite rolls back by itself, the module then begins another transaction, which is_intact rejects.

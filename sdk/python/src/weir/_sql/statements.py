@@ -137,7 +137,12 @@ FROM locked, lockers, locks t, locks r
 WHERE t.transactionid = lockers.id AND t.mode = 'ExclusiveLock' AND r.pid = t.pid
   AND r.relation IN (fence, to_regclass('weir_shard_fence_lock')::oid)
 GROUP BY 1, 2, 3"""
+POSTGRES_DESCRIBE = """SELECT concat_ws(', ', 'user ' || usename, 'application ' || nullif(application_name, ''),
+  'client ' || host(client_addr))
+FROM pg_stat_activity WHERE pid = ${pid}"""
 
+MYSQL_OLDEST_LOCKERS = """SELECT trx_mysql_thread_id FROM information_schema.innodb_trx WHERE trx_rows_locked > 0
+ORDER BY trx_started LIMIT 3"""
 MYSQL_TABLES = (
     """CREATE TABLE IF NOT EXISTS weir_shard_fence_lock (table_name VARCHAR(255) CHARACTER SET utf8mb4
   COLLATE utf8mb4_bin NOT NULL PRIMARY KEY) ENGINE = InnoDB ROW_FORMAT = DYNAMIC""",
