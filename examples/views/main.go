@@ -26,9 +26,7 @@ func main() {
 	db.SetMaxOpenConns(8)
 	db.SetMaxIdleConns(8)
 	app, address := newViews(db), os.Getenv("ADDRESS")
-	svc, err := service.New(service.Config[struct{}]{
-		Worker: shards.Config{Group: "views", Count: 32, Resizable: true, Address: address}, Background: app.saveRegularly,
-	})
+	svc, err := service.New(app.config(shards.Config{Group: "views", Count: 32, Resizable: true, Address: address}))
 	if err != nil {
 		log.Fatal(err)
 	}

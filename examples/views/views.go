@@ -32,6 +32,17 @@ func newViews(db *sql.DB) *views {
 	return v
 }
 
+func (v *views) config(worker shards.Config) service.Config[struct{}] {
+	return service.Config[struct{}]{Worker: worker, Load: v.checkDatabase, CatchUp: service.NoCatchUp[struct{}], Background: v.saveRegularly}
+}
+
+// checkDatabase runs on the next worker before a shard moves there. Its error cancels the move, which during an outage would lose the views
+// that the owner cannot save.
+func (v *views) checkDatabase(ctx context.Context, _ shards.Assignment) (struct{}, error) {
+	_, err := v.db.ExecContext(ctx, "SELECT FROM views LIMIT 0")
+	return struct{}{}, err
+}
+
 func (v *views) load(ctx context.Context, s *shards.Shard, name string) (*page, error) {
 	var count int
 	err := shardsql.Do(ctx, v.db, s, func(ctx context.Context, tx *sql.Tx) error {
