@@ -89,9 +89,9 @@ func (s *Server) noteCountMismatch(ctx context.Context, group *fsm.Changefeed) {
 	if err != nil || expected == uint64(group.ShardCount()) || secure && caller.Role != identity.Worker {
 		return
 	}
-	problem := fmt.Sprintf("it expects a count of %d, which the group does not have", expected)
+	problem := fmt.Sprintf("it expects a count of %d, which the group did not have when it tried to join", expected)
 	s.noteRejectedNode(group.Name, "", &failure{
-		Message: advice.With(problem, "correct the worker's count, or resize the group"), reason: "SHARD_COUNT_MISMATCH",
+		Message: advice.With(problem, "correct the worker's count; if the group was resized, make the worker resizable"), reason: "SHARD_COUNT_MISMATCH",
 	})
 }
 

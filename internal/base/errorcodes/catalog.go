@@ -454,7 +454,7 @@ var catalog = []section{
 		},
 		{"SHARD_FAILING", "A shard keeps failing, and is retried every few seconds.", "Fix the error that `weir group shards` shows."},
 		{"SHARD_RESTARTING", "A shard runs, but has failed repeatedly or with most others.", "Retry transient errors inside the handler, or fix their cause."},
-		{"SHARD_ISOLATED", "A shard kills its workers, and is retried apart from the others.", "Fix the crash, and run `weir group resume`."},
+		{"SHARD_ISOLATED", "A shard kills its workers, and is retried on a worker of its own.", "Fix the crash, and run `weir group resume`."},
 		{
 			"WARM_UP_FAILING WARM_UP_FAILED WARM_UP_TIMED_OUT WARM_UP_CRASHED",
 			"A warm-up has failed, timed out or lost its worker, so the move or resize is postponed.", "Fix the cause, or raise the timeout of the warm-up.",
@@ -575,7 +575,7 @@ var catalog = []section{
 		{
 			"SHARD_COUNT_MISMATCH",
 			"A process expects another count than its group has.",
-			"Correct the process, or [resize the group](shards/resize.md).",
+			"Correct the process. If the group was resized, the process must be [resizable](shards/resize.md).",
 		},
 		{
 			"SHARD_CURSOR_LOST",

@@ -26,7 +26,7 @@ func (e *Evaluator) isolated(c *census) Finding {
 		Reason: ReasonShardIsolated, SinceMS: t.sinceMS, Summary: e.summarize(t.count, c, "isolated for killing their workers"),
 		Cause:    advice.Sentence("Shard " + t.table.Name + " " + why),
 		Detail:   fmt.Sprintf("isolated shards: %d of %d; the first is %s, which %s", t.count, c.shards, t.table.Name, why),
-		NextStep: step + " The shard is retried apart from the others; after a fix, resume it to retry it at once, beside them.",
+		NextStep: step + " The shard is retried on a worker of its own. Park it to end the retries, and resume it after a fix.",
 		Command:  e.shardCommand("resume", t),
 	}
 }

@@ -34,7 +34,7 @@ func (e *Evaluator) failedFlush() (Finding, bool) {
 		Reason: ReasonFlushFailed, NeedsAction: true, SinceMS: failed[len(failed)-1].EndedMS,
 		Summary: fmt.Sprintf("Group %s has lost state that a shard held only in memory.", e.group.Name),
 		Detail:  "state was lost on " + why, Cause: "On " + why + ".", Command: "weir group get " + e.group.Name,
-		NextStep: "Read the workers' logs, which have a line for each loss, and repair the data. If the time ran out, raise StopGrace, " +
+		NextStep: "Check the data of the shards that the workers' logs name. If the time ran out, raise StopGrace, " +
 			"or keep less unsaved state. This report ends ten minutes after the last loss.",
 	}
 	if len(failed) > 1 {
