@@ -171,6 +171,7 @@ func TestCrash_ALongerRunClearsAShard(t *testing.T) {
 	w.kill(400)
 	for range 4 {
 		w.kill(400, 20_000)
+		require.Equal(t, 1, w.evidence(poison).Strikes)
 		require.LessOrEqual(t, w.poisonWaitMS(), 200)
 	}
 }
