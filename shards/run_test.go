@@ -126,7 +126,8 @@ func TestOneFailingShardLeavesTheOthersRunning(t *testing.T) {
 				return idle(ctx, s)
 			}))
 			// Retries begin on the scheduler's grid of 200 ms. At such an instant, a handler may have been called and not yet reported.
-			time.Sleep(time.Minute + 100*time.Millisecond)
+			// Start takes a varying time, so the instant between two retries is counted from a full second.
+			time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Minute + 100*time.Millisecond)))
 			failing := status(t, c, "15")
 			require.Greater(t, failing.GetFailures(), uint32(5))
 			require.Len(t, r.of("15"), int(failing.GetFailures()), "every failure reaches the leader")
