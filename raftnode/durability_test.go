@@ -183,7 +183,6 @@ func healAndRestart(c *raftnodetest.Cluster) {
 		select {
 		case <-s.Node().Fault():
 			_ = c.Crash(s.ID)
-			time.Sleep(raftnode.DefaultStoreDeadline + time.Second) // a hung write must not land after the restart
 		default:
 		}
 	}
@@ -240,4 +239,26 @@ func TestRandomFaults_applied_entries_are_on_a_majority_and_reads_are_current(t 
 	t.Logf("checked %d applies and %d reads", applies, reads)
 	require.Positive(t, applies)
 	require.Positive(t, reads)
+}
+
+func TestCluster_hung_write_does_not_land_after_a_restart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := &broken{logs: func() error {
+			time.Sleep(time.Minute)
+			return nil
+		}}
+		c := raftnodetest.New(t, raftnodetest.Options{Servers: 1, Configure: b.configure})
+		s := c.Ready()
+		time.Sleep(time.Second)
+		term, hung := s.Node().Leadership().Term, s.Node().AppliedIndex()+1
+		b.who.Store(&s.ID)
+		require.Error(t, raftnode.Outcome(s.Node().Propose(t.Context(), tick())))
+		b.who.Store(nil)
+		require.Error(t, c.Crash(s.ID))
+		c.Restart(s.ID)
+		time.Sleep(2 * time.Minute)
+		var entry raft.Log
+		require.NoError(t, s.Logs().GetLog(hung, &entry))
+		require.Greater(t, entry.Term, term)
+	})
 }

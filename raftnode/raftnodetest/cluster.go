@@ -46,6 +46,7 @@ type Server struct {
 	snaps  *raft.InmemSnapshotStore
 	wire   *raft.InmemTransport
 	node   atomic.Pointer[raftnode.Node]
+	starts atomic.Int64
 	cancel context.CancelFunc
 	result chan error
 }
@@ -132,6 +133,17 @@ func (c *Cluster) hooks(self fsm.ServerID, inner *raftnode.FaultHooks) *raftnode
 		inner = &raftnode.FaultHooks{}
 	}
 	outer := *inner
+	// A real server cannot restart while a write of its predecessor hangs, because the predecessor keeps the log file locked.
+	// The stores in memory have no such lock, so the write is lost instead; otherwise it would overwrite later entries.
+	starts := &c.Server(self).starts
+	if start := starts.Add(1); inner.StoreLogs != nil {
+		outer.StoreLogs = func(first, last uint64) error {
+			if err := inner.StoreLogs(first, last); err != nil || starts.Load() == start {
+				return err
+			}
+			return raftnode.ErrClosed
+		}
+	}
 	outer.Send = func(peer fsm.ServerID, rpc raftnode.RPC) error {
 		if err := c.net.pass(self, peer); err != nil {
 			return err
