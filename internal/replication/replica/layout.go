@@ -127,15 +127,6 @@ func (d *Database) List(names []string) string {
 	return strings.Join(quoted, ", ")
 }
 
-// ListColumns is List for the columns of a layout.
-func (d *Database) ListColumns(columns []Column) string {
-	names := make([]string, len(columns))
-	for i := range columns {
-		names[i] = columns[i].Name
-	}
-	return d.List(names)
-}
-
 // Names returns the names of the columns.
 func Names(cols []dispatcher.Column) []string {
 	names := make([]string, len(cols))
