@@ -110,6 +110,22 @@ func (e *entry) lapsed(a attempts, now time.Time) bool {
 	return now.Sub(a.last) > memory || e.latest.Transient && now.Sub(a.last) > retryGap
 }
 
+// summarize returns a group's current rejections at this server. It forgets a group that no longer exists once no worker waits for it,
+// because its counters would otherwise remain as time series, and take the place of later groups.
+func (t *Table) summarize(view *fsm.View, group string, now time.Time) (all []*weirv1.RejectedNodes) {
+	waiting := 0
+	for _, e := range t.groups[group] {
+		if summary := e.summarize(view, group, now); summary != nil {
+			all = append(all, summary)
+		}
+		waiting += len(e.waiting)
+	}
+	if _, exists := view.Group(group); !exists && group != "" && waiting == 0 {
+		delete(t.groups, group)
+	}
+	return all
+}
+
 // summarize forgets the rejections that have ended, and returns nil if no other counts.
 func (e *entry) summarize(view *fsm.View, group string, now time.Time) *weirv1.RejectedNodes {
 	var out *weirv1.RejectedNodes
@@ -164,10 +180,8 @@ func (t *Table) Of(view *fsm.View, group string, now time.Time) []*weirv1.Reject
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	byReason := map[string]*weirv1.RejectedNodes{}
-	for reason, e := range t.groups[group] {
-		if summary := e.summarize(view, group, now); summary != nil {
-			byReason[reason] = summary
-		}
+	for _, summary := range t.summarize(view, group, now) {
+		byReason[summary.GetReason()] = summary
 	}
 	maps.DeleteFunc(t.imported, func(_ fsm.ServerID, peer peerSummaries) bool { return now.Sub(peer.at) > importLasts })
 	for _, peer := range t.imported {
@@ -197,12 +211,8 @@ func (t *Table) Groups() []string {
 func (t *Table) Export(view *fsm.View, now time.Time) (all []*weirv1.RejectedNodes) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for group, reasons := range t.groups {
-		for _, e := range reasons {
-			if summary := e.summarize(view, group, now); summary != nil {
-				all = append(all, summary)
-			}
-		}
+	for group := range t.groups {
+		all = append(all, t.summarize(view, group, now)...)
 	}
 	slices.SortFunc(all, func(a, b *weirv1.RejectedNodes) int { return cmp.Compare(a.GetLastAgeMs(), b.GetLastAgeMs()) })
 	return all[:min(len(all), maxExported)]

@@ -32,3 +32,15 @@ func TestEachRejectedWorkerCountsOnce(t *testing.T) {
 		})
 	}
 }
+
+func TestARemovedGroupLosesItsCountersOnceNoWorkerWaits(t *testing.T) {
+	state, now := fsm.New(), time.Now()
+	var table Table
+	for _, group := range []string{"", "removed"} {
+		table.Add(Rejection{Group: group, Reason: "OVERLOADED", Transient: true}, now)
+	}
+	table.Export(state.View(), now)
+	require.Len(t, table.Totals(), 2)
+	table.Export(state.View(), now.Add(time.Minute))
+	require.Equal(t, []Total{{Reason: "OVERLOADED", Count: 1}}, table.Totals())
+}
