@@ -74,6 +74,8 @@ func TestGroupHealth(t *testing.T) {
 			f.expire("g/w2")
 			f.requireHealth("ok")
 			f.expire("g/w1")
+			f.requireHealth("stalled NO_WORKER")
+			f.Log.Pass(f.t, 2000)
 			f.requireHealth("stalled NO_WORKER!")
 		},
 		"a fenced worker does no work": func(f *groupFixture) {

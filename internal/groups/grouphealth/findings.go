@@ -17,6 +17,8 @@ const (
 	patienceMS       = 60_000
 	longPatienceMS   = 600_000
 	patienceFailures = 16
+	// joiningMS covers the start of a group's first worker, which creates the group before it registers.
+	joiningMS = 2_000
 	// crashingMS is how long after a crash the next one of a crash loop is expected, besides the life of the worker.
 	crashingMS    = 30_000
 	maxCrashingMS = 50_000
@@ -40,7 +42,7 @@ func (e *Evaluator) findings(c *census) []Finding {
 	available := e.countWorkers(func(w *worker) bool { return !w.Draining }) > 0
 	switch waiting := c.unowned.count + c.failing.count + c.quarantined; {
 	case waiting > 0 && !available:
-		add(e.noWorker(c, waiting), 0)
+		add(e.noWorker(c, waiting), joiningMS)
 	case c.unowned.count > 0:
 		add(e.unowned(c), patienceMS)
 	}
@@ -119,7 +121,7 @@ func (e *Evaluator) noWorker(c *census, waiting int) Finding {
 		cause = "It has no live worker. Its workers have not been started, are down or fenced, or cannot reach the servers."
 	}
 	return Finding{
-		Reason: ReasonNoWorker, NeedsAction: true, SinceMS: cmp.Or(c.unowned.sinceMS, c.failing.sinceMS, c.isolated.sinceMS),
+		Reason: ReasonNoWorker, SinceMS: cmp.Or(c.unowned.sinceMS, c.failing.sinceMS, c.isolated.sinceMS),
 		Summary: e.summarize(waiting, c, "waiting for a worker"), Cause: cause,
 		Detail:   fmt.Sprintf("no worker can take shards; waiting shards: %d of %d", waiting, c.shards),
 		NextStep: "Start a worker, or end a drain. Pause the group if it should not run.", Command: "weir group get " + e.group.Name,

@@ -192,7 +192,7 @@ var errRefused = errors.New("dial tcp 10.0.0.9:5432: connection refused")
 
 // concernIncidents stage the reason codes that head a concern.
 var concernIncidents = map[string]func(*stage){
-	"NO_WORKER": func(*stage) {},
+	"NO_WORKER": func(*stage) { time.Sleep(5 * time.Second) },
 	"SHARD_UNOWNED": func(s *stage) {
 		s.work("w1", idle)
 		s.work("w2", idle)
