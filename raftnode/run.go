@@ -93,7 +93,6 @@ func (n *Node) Close() error {
 		n.drainInFlight()
 		n.closeErr = n.shutdown()
 		close(n.finished)
-		return n.closeErr
 	}
 	<-n.finished
 	return n.closeErr

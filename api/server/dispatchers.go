@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"slices"
@@ -169,12 +170,7 @@ func collectSorted(seq iter.Seq[fsm.Dispatcher], limit int) (rows []fsm.Dispatch
 		}
 		rows = append(rows, row)
 	}
-	slices.SortFunc(rows, func(a, b fsm.Dispatcher) int {
-		if a.ID < b.ID {
-			return -1
-		}
-		return 1
-	})
+	slices.SortFunc(rows, func(a, b fsm.Dispatcher) int { return cmp.Compare(a.ID, b.ID) })
 	return rows, true
 }
 
