@@ -9,6 +9,7 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,7 +22,7 @@ import (
 
 const (
 	serverMetrics, agentMetrics = "192.0.2.1:7441", "127.0.0.1:7442"
-	// settledAfter is how long a healthy cluster grows. It remembers requests for an hour.
+	// settledAfter is how long a healthy cluster grows. It remembers requests for an hour, and the workload fills its other buffers sooner.
 	settledAfter = time.Hour
 	mebibyte     = 1 << 20
 )
@@ -91,7 +92,11 @@ func (m *soakMeter) sample(at time.Duration) {
 		add(subject, "series", float64(len(m.scrape(metrics))))
 	}
 	for subject, address := range map[string]string{"leader": serverMetrics, "agent": agentMetrics} {
-		m.get("https://" + address + "/debug/pprof/heap?gc=1") // so that the heap has no garbage
+		// The request collects the garbage, and "go tool pprof -base" finds a leak in two of the profiles, which a failed run keeps.
+		profile := m.get("https://" + address + "/debug/pprof/heap?gc=1")
+		if err := os.WriteFile(workPath(fmt.Sprintf("%s-%03.0fm.heap", subject, at.Minutes())), []byte(profile), 0o600); err != nil {
+			m.t.Error(err)
+		}
 		addProcess(subject, "https://"+address+"/metrics", "https://"+address+"/metrics")
 	}
 	for i, language := range languages {

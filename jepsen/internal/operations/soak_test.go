@@ -65,6 +65,8 @@ func startSoak(t *testing.T) *soak {
 	s.stop("n2")
 	s.weir("node", "remove", "n2")
 	s.lead("s1")
+	// Growth up to a limit looks like a leak, and this run would take eight hours to reach the default one.
+	s.weir("policy", "set", "keep_history=10000")
 
 	pg := startPostgres(t)
 	s.feed = pg.newPair("feed", "orders")
@@ -162,7 +164,8 @@ func repeat(ctx context.Context, every time.Duration, f func()) {
 func (s *soak) produce() {
 	_, eventErr := s.app.Exec(`INSERT INTO events (language, bucket)
 		SELECT CASE WHEN n <= 6 THEN 'go' ELSE 'python' END, floor(random() * 256) FROM generate_series(1, 8) n`)
-	_, orderErr := s.feed.source.Exec("UPDATE orders SET version = version + 1 WHERE id = (SELECT 1 + floor(random() * 100))")
+	// These changes fill the agent's buffer of 32 MiB within the first hour, in which growth is not judged.
+	_, orderErr := s.feed.source.Exec("UPDATE orders SET version = version + 1 WHERE id <= 100")
 	assert.NoError(s.t, errors.Join(eventErr, orderErr))
 }
 
