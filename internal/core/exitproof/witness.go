@@ -3,6 +3,7 @@ package exitproof
 import (
 	"context"
 	"encoding/json"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strings"
@@ -40,7 +41,8 @@ func (h *host) watch(ctx context.Context) {
 		for _, l := range h.locks {
 			probes += w.scan(l)
 		}
-		timer.Reset(pollPeriod * time.Duration(1+probes/probesPerPoll))
+		// Without jitter, a witness that cannot reach the cluster could hold a record's lock whenever another one polls.
+		timer.Reset((pollPeriod/2 + rand.N(pollPeriod)) * time.Duration(1+probes/probesPerPoll)) //nolint:gosec // it is no secret
 		select {
 		case <-timer.C():
 		case <-h.joined:

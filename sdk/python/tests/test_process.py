@@ -172,6 +172,14 @@ def test_a_witness_reports_why_a_process_has_died(start, weir_cluster, tmp_path,
     assert (request.shard, request.cause.partition(": the handler")[0]) == (shard, cause)
 
 
+def test_witnesses_do_not_poll_in_step():
+    witness, delays = ExitProof(Config("g"), None), []
+    witness._left = SimpleNamespace(wait=lambda seconds: delays.append(seconds) or len(delays) == 100)
+    witness._watch()
+    assert 0.05 <= min(delays) < 0.09
+    assert 0.11 < max(delays) <= 0.15
+
+
 def test_evidence_of_both_languages(tmp_path):
     for case in json.loads((Path(__file__).parents[3] / "internal/core/exitproof/testdata/traces.json").read_text()):
         for name, text in {"crash": case["crash"], "id-hung": case["hung"], "id-17": '{"shard": "a"}'}.items():

@@ -179,7 +179,9 @@ class ExitProof:
                     probes += 1
                     with suppress(OSError):  # BlockingIOError if the process is alive
                         self._examine(directory)
-            if self._left.wait(POLL_SECONDS * (1 + probes // PROBES_PER_POLL)):
+            # Without jitter, a witness that cannot reach the cluster could hold a record's lock whenever another polls.
+            period = POLL_SECONDS * secrets.SystemRandom().uniform(0.5, 1.5)
+            if self._left.wait(period * (1 + probes // PROBES_PER_POLL)):
                 return
 
     def _examine(self, directory: Path) -> None:
