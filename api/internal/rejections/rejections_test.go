@@ -44,3 +44,21 @@ func TestARemovedGroupLosesItsCountersOnceNoWorkerWaits(t *testing.T) {
 	table.Export(state.View(), now.Add(time.Minute))
 	require.Equal(t, []Total{{Reason: "OVERLOADED", Count: 1}}, table.Totals())
 }
+
+func TestAnExistingGroupKeepsItsCounters(t *testing.T) {
+	state, now := fsm.New(), time.Now()
+	for i, command := range []fsm.Command{
+		&fsm.BeginTerm{Server: "s1"},
+		&fsm.BeginGeneration{Generation: 1, Cluster: "c", Why: fsm.GenerationBootstrap},
+		&fsm.AnnounceServer{Server: "s1", Address: "s1:7300", HighestLevel: fsm.Level4},
+		&fsm.SetFeatureLevel{Level: fsm.Level4},
+		&fsm.CreateGroup{Name: "jobs", Count: 1},
+	} {
+		verdict := state.Apply(fsm.Entry{Index: uint64(i + 1), Term: 1, Proposals: []fsm.Proposal{{Term: 1, Command: command}}})[0]
+		require.True(t, verdict.OK(), verdict.Sentence())
+	}
+	var table Table
+	table.Add(Rejection{Group: "jobs", Reason: "OVERLOADED", Transient: true}, now)
+	table.Export(state.View(), now.Add(time.Minute))
+	require.Equal(t, []Total{{Group: "jobs", Reason: "OVERLOADED", Count: 1}}, table.Totals())
+}
