@@ -2,8 +2,7 @@ package client
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/binary"
+	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -71,7 +70,5 @@ func jitter(d time.Duration) time.Duration {
 	if d <= 0 {
 		return 0
 	}
-	var b [8]byte
-	_, _ = rand.Read(b[:]) // never fails
-	return time.Duration(binary.BigEndian.Uint64(b[:]) % uint64(d))
+	return rand.N(d) //nolint:gosec // it is no secret
 }

@@ -2,11 +2,10 @@ package postgres
 
 import (
 	"context"
-	"crypto/rand"
 	"database/sql"
-	"encoding/binary"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"strings"
 
 	"github.com/weir-project/weir/dispatcher"
@@ -50,9 +49,7 @@ func checkNotSource(ctx context.Context, conn *sql.Conn, spec *dispatcher.SinkSp
 
 // isSource reports whether conn is connected to the database that the source URI names.
 func isSource(ctx context.Context, conn *sql.Conn, prober dispatcher.LockProber, source string) (bool, error) {
-	var random [8]byte
-	_, _ = rand.Read(random[:]) // it never fails
-	key := int64(binary.BigEndian.Uint64(random[:]) >> 1)
+	key := rand.Int64() //nolint:gosec // it only has to differ from the keys of other locks
 	if _, err := conn.ExecContext(ctx, "SELECT pg_catalog.pg_advisory_lock($1::bigint)", key); err != nil {
 		return false, err
 	}
