@@ -45,13 +45,13 @@ func newSetHistory() *setHistory {
 	return &setHistory{versions: make(map[fsm.ChangefeedID][]setVersion)}
 }
 
-// proposing records the additions of reports that are about to be proposed.
+// proposing records the additions of reports that are about to be proposed. A group has no watermark, so it needs none.
 func (s *setHistory) proposing(view *fsm.View, reports []fsm.PlacementReport) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i := range reports {
 		row, ok := view.Dispatcher(reports[i].Dispatcher)
-		if !ok || reports[i].What != fsm.ReportRunning {
+		if _, _, isShard := view.ShardOf(row.ID); !ok || isShard || reports[i].What != fsm.ReportRunning {
 			continue
 		}
 		s.added = append(s.added, addition{

@@ -24,3 +24,22 @@ func TestFinalReportResolvesAnAdditionWithUnknownOutcome(t *testing.T) {
 		require.Equal(t, want, least)
 	}
 }
+
+// Otherwise the leader would keep up to maxAdditions of them for each worker that outlives many deploys.
+func TestTheStartsOfShardsAreNotRecorded(t *testing.T) {
+	inBubble(t, func(h *harness) {
+		h.createGroup(2)
+		h.splitFeed("mysql://x")
+		view, s := h.log.View(), newSetHistory()
+		group, _ := view.Group("g")
+		for row := range view.Dispatchers() {
+			report := fsm.PlacementReport{What: fsm.ReportRunning}
+			report.Dispatcher = row.ID
+			s.proposing(view, []fsm.PlacementReport{report})
+		}
+		require.NotEmpty(t, s.added)
+		for _, a := range s.added {
+			require.NotEqual(t, group.ID, a.feed)
+		}
+	})
+}
