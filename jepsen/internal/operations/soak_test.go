@@ -65,8 +65,8 @@ func startSoak(t *testing.T) *soak {
 	s.stop("n2")
 	s.weir("node", "remove", "n2")
 	s.lead("s1")
-	// Growth up to a limit looks like a leak, and this run would take eight hours to reach the default one.
-	s.weir("policy", "set", "keep_history=10000")
+	// Growth up to a limit looks like a leak, and this run would take eight hours and two hours to reach the default ones.
+	s.weir("policy", "set", "keep_history=10000", "keep_barriers=100")
 
 	pg := startPostgres(t)
 	s.feed = pg.newPair("feed", "orders")
