@@ -230,7 +230,8 @@ func TestAppendTimes_are_recorded_on_every_server_and_replaced(t *testing.T) {
 		for id, n := range all {
 			require.Len(t, n.of(index), 1, id)
 		}
-		// The leader also appends entries of its own. The proposal would wait behind one in flight, and never be stored.
+		// Servers also propose on timers, as when they announce themselves. If such an entry were in flight at the partition,
+		// the next proposal would wait behind it and never be stored.
 		synctest.Wait()
 		c.Isolate(old.ID)
 		_, err := old.Node().Propose(within(t, time.Second), tick()) // not replicated
@@ -247,7 +248,7 @@ func TestAppendTimes_are_recorded_on_every_server_and_replaced(t *testing.T) {
 		require.GreaterOrEqual(t, len(times), 2, "the index was stored again")
 		require.Greater(t, times[len(times)-1].Raw, times[0].Raw)
 
-		// The log is read after the crash, because the new leader's own entries can reach it until then.
+		// The log is read after the crash, because such entries can reach it until then.
 		require.NoError(t, c.Crash(old.ID))
 		last, err := old.Logs().LastIndex()
 		require.NoError(t, err)
