@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -250,4 +251,18 @@ func TestARunThatIsOnlyLateDetectsNothing(t *testing.T) {
 	require.Contains(t, detect(`{"reports": [{"check": "converges", "count": 1, "violations": ["late"], "timely": true}]}`).Why, "late")
 	require.Contains(t, detect(`{"reports": [{"check": "converges"}], "violations": ["timed out"]}`).Why, "timed out")
 	require.Equal(t, detection{By: "the harness", Message: "s1 exited"}, detect(`{"violations": ["timed out", "s1 exited"]}`))
+}
+
+func TestOnlyARejectedSnapshotDetectsAnIncompleteOne(t *testing.T) {
+	bugs := seededBugs()
+	i := slices.IndexFunc(bugs, func(b seededBug) bool { return b.id == "snapshot-without-answers" })
+	require.NotEqual(t, -1, i)
+	detect := func(status int) detection {
+		s := summary{Violations: []string{fmt.Sprintf("s1 (pid 7) exited unexpectedly: exit status %d; see s1.log", status)}}
+		return s.detection(&bugs[i].show)
+	}
+	const panicked, diskFailed, snapshotRejected = 2, 73, 74
+	require.Empty(t, detect(snapshotRejected).Why)
+	require.Contains(t, detect(diskFailed).Why, "unrelated")
+	require.Contains(t, detect(panicked).Why, "unrelated")
 }

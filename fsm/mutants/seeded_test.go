@@ -445,8 +445,9 @@ func processBugs() []seededBug {
 				new:  "emit(&v.history, yield) &&",
 			},
 			workload: "admissions", fault: "servers are killed and start from snapshots",
-			// A snapshot carries the hash of the state, so the restarted server rejects it and exits.
-			show: byRun("replay --short", "exited unexpectedly"),
+			// A snapshot carries the hash of the state, so the restarted server rejects it. Other crashes must not count, so
+			// the exit status must be that of the reason SNAPSHOT.
+			show: byRun("replay --short", "exited unexpectedly: exit status 74;"),
 		},
 	}
 }
