@@ -241,7 +241,7 @@ func (c *diskCluster) fillAndFree(t *testing.T, who string, greedy bool) {
 	var frees []func()
 	for _, s := range victims {
 		// A running server could release its reserve during the fill, which would then take that too.
-		require.NoError(t, s.Signal(syscall.SIGSTOP))
+		pause(t, s.PID())
 		frees = append(frees, s.fill(t, greedy))
 		require.NoError(t, s.Signal(syscall.SIGCONT))
 		report += ", " + s.fileSystem

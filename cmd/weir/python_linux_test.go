@@ -173,7 +173,7 @@ func TestPythonClientLeavesNoSlot(t *testing.T) {
 	before := c.slots()
 	require.NotEqual(t, "0", before)
 	paused := c.processes[regexp.MustCompile(`\bn[123]\b`).FindString(c.weir(0, "dispatcher list"))]
-	require.NoError(t, paused.Signal(syscall.SIGSTOP))
+	pause(t, paused.PID())
 	c.python(0, "remove", "shop")()
 	require.Equal(t, "0", c.slots())
 	require.NoError(t, paused.Signal(syscall.SIGCONT))

@@ -48,12 +48,19 @@ func (s singleServer) supervise(t *testing.T, name string) (supervisor *process.
 	return supervisor, agent
 }
 
+// pause sends SIGSTOP and waits until it has taken effect, so that the process cannot answer the test's next step.
+func pause(t *testing.T, pid int) {
+	t.Helper()
+	require.NoError(t, syscall.Kill(pid, syscall.SIGSTOP))
+	require.Eventually(t, func() bool { return process.Paused(pid) }, process.WaitLimit, time.Millisecond)
+}
+
 func TestSupervisedAgentSignals(t *testing.T) {
 	t.Parallel()
 	s := startSingleServer(t)
 	// Pausing the server keeps the agent in its graceful shutdown until the second signal has arrived.
 	signalTwice := func(t *testing.T, supervisor *process.Process, first, second int) (resume func()) {
-		require.NoError(t, syscall.Kill(s.pid, syscall.SIGSTOP))
+		pause(t, s.pid)
 		require.NoError(t, syscall.Kill(first, syscall.SIGTERM))
 		supervisor.AwaitOutput(t, "weir: terminated")
 		require.NoError(t, syscall.Kill(second, syscall.SIGTERM))

@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/weir-project/weir/internal/testing/process"
 )
 
 // The clocks are changed by overwriting the function __vdso_clock_gettime in the process's memory with the code of clock.S.
@@ -163,10 +165,10 @@ func (c *Clock) halt() error {
 		if err := syscall.Kill(c.pid, syscall.SIGSTOP); err != nil {
 			return fmt.Errorf("stop process %d: %w", c.pid, err)
 		}
-		for wait := 0; wait < 100 && !c.stopped(); wait++ {
+		for wait := 0; wait < 100 && !process.Paused(c.pid); wait++ {
 			time.Sleep(50 * time.Microsecond)
 		}
-		if c.stopped() && !c.inVDSO() {
+		if process.Paused(c.pid) && !c.inVDSO() {
 			return nil
 		}
 		if err := syscall.Kill(c.pid, syscall.SIGCONT); err != nil {
@@ -177,37 +179,17 @@ func (c *Clock) halt() error {
 	return fmt.Errorf("process %d could not be paused outside the vDSO within %v", c.pid, timeout)
 }
 
-// stopped reports whether every thread has stopped.
-func (c *Clock) stopped() bool {
-	return c.threads("stat", func(text string) bool {
-		at := strings.LastIndexByte(text, ')')
-		return at >= 0 && len(text) > at+2 && (text[at+2] == 'T' || text[at+2] == 'Z')
-	})
-}
-
 // inVDSO reports whether any thread is executing in the vDSO.
 func (c *Clock) inVDSO() bool {
-	return !c.threads("syscall", func(text string) bool {
-		fields := strings.Fields(text)
-		if len(fields) == 0 {
+	threads, _ := filepath.Glob(c.file("task/*/syscall")) // fails only for a malformed pattern
+	for _, path := range threads {
+		text, _ := os.ReadFile(path) // empty if the thread has ended
+		counter := bytes.TrimSpace(text[bytes.LastIndexByte(text, ' ')+1:])
+		if at, err := strconv.ParseUint(string(counter), 0, 64); err == nil && at >= c.low && at < c.end {
 			return true
 		}
-		at, err := strconv.ParseUint(fields[len(fields)-1], 0, 64)
-		return err != nil || at < c.low || at >= c.end
-	})
-}
-
-func (c *Clock) threads(file string, holds func(text string) bool) bool {
-	list, err := filepath.Glob(c.file("task/*/" + file))
-	if err != nil {
-		return false
 	}
-	for _, path := range list {
-		if text, err := os.ReadFile(path); err == nil && !holds(string(text)) {
-			return false
-		}
-	}
-	return len(list) > 0
+	return len(threads) == 0
 }
 
 func read(id int32) int64 {

@@ -1,10 +1,12 @@
 package process
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"runtime"
 )
 
@@ -91,4 +93,18 @@ func (p *Process) Running() bool {
 	default:
 		return true
 	}
+}
+
+// Paused reports whether every thread of a process has stopped. It needs Linux. Sending SIGSTOP does not ensure that: one
+// thread receives the signal, and the others continue until that thread is scheduled.
+func Paused(pid int) bool {
+	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid)) // fails only for a malformed pattern
+	for _, path := range threads {
+		stat, err := os.ReadFile(path) // fails if the thread has ended
+		state := stat[bytes.LastIndexByte(stat, ')')+1:]
+		if err == nil && !bytes.HasPrefix(state, []byte(" T")) && !bytes.HasPrefix(state, []byte(" Z")) {
+			return false
+		}
+	}
+	return len(threads) > 0
 }
