@@ -79,6 +79,7 @@ func begun(n *raftnode.Node) bool {
 // filled creates a data directory with a snapshot and later entries, and returns the state hash at its last index.
 func filled(t *testing.T, cfg raftnode.Config) (fsm.Digest, uint64) {
 	t.Helper()
+	cfg.GRPCAddress = "" // a server with an address appends entries of its own, which could follow those below
 	s := run(t, cfg)
 	eventually(t, func() bool { return begun(s.node) })
 	for i := range 20 {
@@ -92,6 +93,7 @@ func filled(t *testing.T, cfg raftnode.Config) (fsm.Digest, uint64) {
 	hash, ok := s.node.HashAt(index)
 	require.True(t, ok)
 	require.NoError(t, s.stop(t))
+	require.Equal(t, index, s.node.Raft().LastIndex(), "the callers rely on where the log ends")
 	return hash, index
 }
 
@@ -662,9 +664,7 @@ func TestOffline_rejects_unusable_directories(t *testing.T) {
 
 func TestLevel_initial_level_survives_compaction_and_restart(t *testing.T) {
 	cfg := single(t)
-	unannounced := cfg
-	unannounced.GRPCAddress = ""
-	filled(t, unannounced)
+	filled(t, cfg) // the server does not announce itself there, so the level is not raised yet
 	s := run(t, cfg)
 	eventually(t, func() bool { return levelOf(s.node) == fsm.HighestLevel })
 }
