@@ -245,6 +245,9 @@ func (a *activity) report(now time.Duration) session.Progress {
 		age = a.streaming.elapsed(now)
 	}
 	p.StateAgeMS = age.Milliseconds()
+	if a.streaming.running { // the leader takes zero for a dispatcher that has yet to open its source
+		p.StateAgeMS = max(p.StateAgeMS, 1)
+	}
 	if p.StallReason != "" && p.StallReason != ReasonUnknownTable {
 		p.LagMS = max(p.LagMS, p.StateAgeMS)
 	}

@@ -48,11 +48,12 @@ func (s *sourceConn) open(timed, soft context.Context) *exitStatus {
 			advice.Sayf("source %s returned a nil reader and a nil error from Open; this is a bug in the source", work.Source))
 	}
 	s.copy.negotiateRawPages(reader)
-	s.activity.opened(s.node.elapsed(), reader)
 	if c, ok := reader.(Copier); ok && c.Copying() {
 		s.copy.start()
 	}
 	s.copy.reportGaps()
+	s.activity.opened(s.node.elapsed(), reader) // last, or a heartbeat could describe a copied or skipped span as streaming
+	s.placement.MarkProgress()
 	s.copy.staging.due = len(s.copy.gaps) == 0
 	queue := newReadQueue(s.node.cfg.Limits.BatchRows, &s.node.readAhead)
 	s.batch.prefetch = startPrefetcher(soft, replay, reader, queue, s.released, s.log)

@@ -82,3 +82,15 @@ func TestLagIsTheAgeOfTheOldestUnwrittenCommit(t *testing.T) {
 	a.done(2 * time.Second)
 	require.Equal(t, int64(3000), a.report(2*time.Second).LagMS)
 }
+
+// The end of a copy sends a heartbeat at once. Health keeps its earlier result for a new dispatcher that has reported no age.
+func TestAStateThatHasJustBegunHasAnAge(t *testing.T) {
+	var a activity
+	require.Zero(t, a.report(time.Second).StateAgeMS, "the source is not open")
+	a.startCopy(time.Second)
+	a.opened(time.Second, nil)
+	require.Positive(t, a.report(time.Second).StateAgeMS)
+	a.finishCopy(2 * time.Second)
+	require.Positive(t, a.report(2*time.Second).StateAgeMS)
+	require.EqualValues(t, 1000, a.report(3*time.Second).StateAgeMS)
+}

@@ -268,7 +268,7 @@ func (c *peer) allProgress(view *fsm.View, now clock.Reading) (all []session.Pro
 // asOf returns the progress with its age brought up to date. A node does not send an entry again just because its state has
 // grown older.
 func (p progressSample) asOf(now clock.Reading) session.Progress {
-	if p.StateAgeMS > 0 { // zero: the node did not report it
+	if p.StateAgeMS > 0 || p.StallReason != "" { // zero means "not reported", but a stall is at least as old as its report
 		p.StateAgeMS += clock.MinElapsed(p.at, now).Milliseconds()
 	}
 	return p.Progress
