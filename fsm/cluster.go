@@ -19,10 +19,12 @@ const (
 	// A failed warm-up ends its operator, and a resize can replace shards that do not run. A group can be protected from removal, and a
 	// drain does not keep an ended worker from being evicted.
 	Level6 = 6
-	// Level7 is not released yet. It records which cursors each shard has used, and lets a user park a shard.
+	// Level7 records which cursors each shard has used, and lets a user park a shard.
 	Level7 = 7
-	// HighestLevel is the highest level that this version understands. Release 0.5.0 froze level 6: changes to Apply go into level 7.
-	HighestLevel = Level7
+	// Level8 is not released yet, and so far has the rules of level 7.
+	Level8 = 8
+	// HighestLevel is the highest level that this version understands. Release 0.6.0 froze level 7: changes to Apply go into level 8.
+	HighestLevel = Level8
 )
 
 // atLevel reports whether the rules of a feature level are in force.

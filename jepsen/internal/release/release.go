@@ -33,6 +33,7 @@ var All = []Release{
 	{Version: "0.3.0", Commit: "1165b1b5", Level: 4, EnvBinary: "WEIR_RELEASE_BINARY_0_3_0"},
 	{Version: "0.4.0", Commit: "d29b089e", Level: 5, EnvBinary: "WEIR_RELEASE_BINARY_0_4_0"},
 	{Version: "0.5.0", Commit: "9bb67f25", Level: 6, EnvBinary: "WEIR_RELEASE_BINARY_0_5_0"},
+	{Version: "0.6.0", Commit: "3a19cf93", Level: 7, EnvBinary: "WEIR_RELEASE_BINARY_0_6_0"},
 }
 
 // First is the oldest release. It supports only feature level 1 and wal2json, and has no TLS.
