@@ -10,8 +10,8 @@ import (
 )
 
 // A cluster below the highest feature level may contain servers of an earlier release: 0.1.0 supports level 1, 0.2.0 levels
-// up to 3, 0.3.0 up to 4, 0.4.0 up to 5, and 0.5.0 up to 6. This file keeps commands that they cannot decode out of the log,
-// and performs the checks that their Apply lacks.
+// up to 3, 0.3.0 up to 4, 0.4.0 up to 5, 0.5.0 up to 6, and 0.6.0 up to 7. This file keeps commands that they cannot decode
+// out of the log, and performs the checks that their Apply lacks.
 
 // requireLevel4 must pass before a command of level 4 is proposed. A server of an earlier release would stop at that entry.
 func requireLevel4(view *fsm.View) error { return requireLevel(view, fsm.Level4) }
