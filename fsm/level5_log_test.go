@@ -7,7 +7,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// level5Log records a random log for the digests of levels 5 and 6, so its methods must keep making the same picks in the same order.
+// level5Log records a random log for the digests of levels 5 to 7, so its methods must keep making the same picks in the same order.
 // The commands of groups are in this file. Crashes and the ids of tables need long sequences of matching commands, which a
 // mixed log would hardly ever have, and so each has a generator of its own.
 type level5Log struct {
@@ -41,6 +41,9 @@ func (l *level5Log) upgrade() { l.upgradeTo(l.pinned) }
 func (l *level5Log) upgradeTo(level uint32) {
 	if level >= fsm.Level6 {
 		l.tryLevel6()
+	}
+	if level >= fsm.Level7 {
+		l.tryLevel7()
 	}
 	l.level = level
 	var announcements []fsm.Command
@@ -138,6 +141,10 @@ func (l *level5Log) resizePausedGroup(seed uint64) {
 }
 
 func (l *level5Log) groupStep() {
+	if l.state.Meta().Level >= fsm.Level7 && l.pick(6) == 0 {
+		l.level7Step()
+		return
+	}
 	if l.state.Meta().Level >= fsm.Level6 && l.pick(6) == 0 {
 		l.level6Step()
 		return

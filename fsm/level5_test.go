@@ -66,6 +66,7 @@ func requireReplays(t *testing.T, level uint32, cases []replayCase) {
 					noteShardStates(s, seen)
 					noteLevel5States(s, note)
 					noteLevel6States(s, note)
+					noteLevel7States(s, note)
 				}
 				require.Equal(t, level, s.Meta().Level)
 				require.NoError(t, logcodec.WriteSnapshot(sum, s.View()))

@@ -15,8 +15,9 @@ import (
 	"github.com/weir-project/weir/fsm/logcodec"
 )
 
-// The golden files of feature levels 2 and 3 were written by release 0.2.0, those of level 4 by 0.3.0, those of level 5 by 0.4.0, and those
-// of level 6 by 0.5.0. A mismatch means that stored logs or snapshots would be read differently: put the change behind a new feature level.
+// The golden files of feature levels 2 and 3 were written by release 0.2.0, those of level 4 by 0.3.0, those of level 5 by 0.4.0, those
+// of level 6 by 0.5.0, and those of level 7 by 0.6.0. A mismatch means that stored logs or snapshots would be read differently: put the
+// change behind a new feature level.
 
 // levelLog continues the golden state at a higher feature level, and keeps the entries that it applies.
 type levelLog struct {
@@ -56,6 +57,10 @@ func newLevelLog(t *testing.T, level uint32) *levelLog {
 	if level >= fsm.Level6 {
 		l.loseWorkers()
 		l.guardWarmUps()
+	}
+	if level >= fsm.Level7 {
+		l.recordCursors()
+		l.parkShards()
 	}
 	return l
 }
@@ -153,14 +158,14 @@ func (l *levelLog) requireGolden(name, got string) {
 	require.Equal(l.t, digestOf(string(want)), digestOf(got), "the encoding differs from %s", file)
 }
 
-func atLevels2To6(t *testing.T, run func(*testing.T, *levelLog)) {
-	for _, level := range []uint32{fsm.Level2, fsm.Level3, fsm.Level4, fsm.Level5, fsm.Level6} {
+func atLevels2To7(t *testing.T, run func(*testing.T, *levelLog)) {
+	for _, level := range []uint32{fsm.Level2, fsm.Level3, fsm.Level4, fsm.Level5, fsm.Level6, fsm.Level7} {
 		t.Run(fmt.Sprintf("level %d", level), func(t *testing.T) { run(t, newLevelLog(t, level)) })
 	}
 }
 
-func TestGoldenEntriesOfLevels2To6(t *testing.T) {
-	atLevels2To6(t, func(t *testing.T, l *levelLog) {
+func TestGoldenEntriesOfLevels2To7(t *testing.T) {
+	atLevels2To7(t, func(t *testing.T, l *levelLog) {
 		var out strings.Builder
 		for _, e := range l.entries {
 			raw, err := logcodec.AppendEntry(nil, e.Proposals)
@@ -174,8 +179,8 @@ func TestGoldenEntriesOfLevels2To6(t *testing.T) {
 	})
 }
 
-func TestGoldenSnapshotsOfLevels2To6(t *testing.T) {
-	atLevels2To6(t, func(t *testing.T, l *levelLog) {
+func TestGoldenSnapshotsOfLevels2To7(t *testing.T) {
+	atLevels2To7(t, func(t *testing.T, l *levelLog) {
 		var raw bytes.Buffer
 		require.NoError(t, logcodec.WriteSnapshot(&raw, l.state.View()))
 		l.requireGolden("snapshot.hex", hex.Dump(raw.Bytes()))
