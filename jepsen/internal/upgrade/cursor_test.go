@@ -10,8 +10,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// cursorLevel is the feature level of the first release with cursors, and with the fence's functions for PostgreSQL.
-const cursorLevel = 6
+const (
+	// cursorLevel is the feature level of the first release with cursors, and with the fence's functions for PostgreSQL.
+	cursorLevel = 6
+	// originLevel is that of the first release with the origins of cursors, and with version 2 of those functions.
+	originLevel = 7
+)
 
 // addEvents appends an event for each key whose remainder modulo archivedCount is below shards.
 func (g *group) addEvents(shards int) {
@@ -42,11 +46,16 @@ func (g *group) requireReleasedCursors() {
 	for name, db := range g.pools {
 		require.Equal(g.c.t, "6", value(g.c.t, db, rows+"shard_count IN (2, 4)"), name)
 		require.Equal(g.c.t, "4", value(g.c.t, db, rows+"shard IN ('0', '1') AND last_sequence > 0 AND last_id > 0"), name)
-		require.Equal(g.c.t, "2", value(g.c.t, db, rows+"last_sequence = 0 AND last_id = 0"), name)
+		require.Equal(g.c.t, "2", value(g.c.t, db, rows+"shard_count > 0 AND last_sequence = 0 AND last_id = 0"), name)
+		require.Equal(g.c.t, g.level >= originLevel, value(g.c.t, db, rows+"shard_count = -1") != "0", "origins in %s", name)
 	}
 	if db, installed := g.pools[postgresSink().name]; installed {
 		const functions = `SELECT string_agg(oid::regprocedure::text, ' ' ORDER BY proname) FROM pg_proc WHERE proname LIKE 'weir\_shard%'`
-		require.Equal(g.c.t, "weir_shard_exclude() weir_shard_hold(text,text,bigint,text)", value(g.c.t, db, functions))
+		want := "weir_shard_exclude() weir_shard_hold(text,text,bigint,text)"
+		if g.level >= originLevel {
+			want += " weir_shard_hold_v2(text,text,bigint,text)"
+		}
+		require.Equal(g.c.t, want, value(g.c.t, db, functions))
 		require.Equal(g.c.t, "A", value(g.c.t, db, "SELECT tgenabled::text FROM pg_trigger WHERE tgname = 'weir_shard_exclude'"))
 	}
 }

@@ -22,6 +22,8 @@
 // From release 0.5.0 on, those groups consume a table of events, so each database has cursor rows from both languages, of both counts.
 // The dump of PostgreSQL also has the fence's functions and trigger.
 //
+// From release 0.6.0 on, the cursors have origins, which the cluster has recorded, and a user has parked one shard.
+//
 // The archives in testdata/pgoutput hold a cluster that was killed while it replicated from PostgreSQL to PostgreSQL:
 //
 //	s1.data to s4.data, n1.data   three founding servers, a joined server and the agent

@@ -22,7 +22,7 @@ import (
 
 // createGroup creates the group, and keeps a copy of the servers' data directories in which no token has been issued yet.
 func (c *testCluster) createGroup(from release.Release, sinks []*sink) *group {
-	g, names := c.openGroup(sinks, from.Level), []string{shardworker.Poison}
+	g, names := c.openGroup(sinks, from.Level), []string{shardworker.Poison, setAside}
 	for _, s := range sinks {
 		names = append(names, s.name)
 		execute(c.t, g.pools[s.name], shardworker.Schema)
@@ -36,6 +36,7 @@ func (c *testCluster) createGroup(from release.Release, sinks []*sink) *group {
 		require.NoError(c.t, os.CopyFS(filepath.Join(c.path(earlierDir), filepath.Base(dir)), os.DirFS(dir)))
 	}
 	require.NoError(c.t, c.Start())
+	require.NoError(c.t, c.Command(c.t.Context(), "group", "park", shardworker.Group, setAside))
 	return g
 }
 

@@ -19,6 +19,9 @@ import (
 const (
 	// groupsLevel is the feature level of the first release with shard groups, and with a history of events.
 	groupsLevel = 4
+	// parkLevel is that of the first release with `weir group park`, and setAside the shard that was parked with it.
+	parkLevel = 7
+	setAside  = "set-aside"
 	// earlierDir holds the servers' data directories from before any shard had an owner.
 	earlierDir = "earlier"
 	shardsFile = "shards.db"
@@ -80,7 +83,7 @@ func (g *group) writes() map[string]int {
 }
 
 // verify waits until every shard has written again under the token that the cluster shows for it, which its fence rows must
-// have too. The tokens of a shard's writes must never decrease, and the parked shard must stay parked.
+// have too. The tokens of a shard's writes must never decrease, and the parked shards must stay parked.
 func (g *group) verify() {
 	const decreases = "SELECT count(*) FROM shard_writes a JOIN shard_writes b ON b.n = a.n + 1 WHERE b.token < a.token"
 	const ofGroup = "changefeed = '" + shardworker.Group + "'"
@@ -92,6 +95,10 @@ func (g *group) verify() {
 			require.Equal(t, token, value(t, db, fmt.Sprint("SELECT max(token) FROM shard_writes WHERE n > ", before)), "%v", shards[name])
 			require.Equal(t, token, value(t, db, "SELECT min(epoch) FROM weir_shard_fence WHERE "+ofGroup), name)
 			require.True(t, shards[shardworker.Poison].GetParked())
+			if g.level >= parkLevel {
+				require.True(t, shards[setAside].GetParked())
+				require.Equal(t, "PARKED_ON_REQUEST", shards[setAside].GetReason())
+			}
 		})
 		require.Equal(g.c.t, "1", value(g.c.t, db, "SELECT count(*) FROM weir_shard_fence WHERE table_name NOT LIKE '%:%' AND "+ofGroup), name)
 		require.Equal(g.c.t, "0", value(g.c.t, db, decreases), name)
