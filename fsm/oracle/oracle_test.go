@@ -220,10 +220,10 @@ func dryRuns(t *testing.T, w *world) {
 }
 
 // The generator must reach every admission cell, reason and result, and get every kind of command both accepted and
-// rejected.
+// rejected. Each new feature level changes all the logs, so there are enough of them to reach the rarest outcomes several times.
 func TestGeneratorCoversAllOutcomes(t *testing.T) {
 	cells, reasons, reached := map[fsm.Cell]int{}, map[fsm.Reason]int{}, map[string]int{}
-	for seed := range uint64(120) {
+	for seed := range uint64(500) {
 		w, s := newWorld(scenario.Seeded(seed)), fsm.New()
 		s.TraceAdmissions(func(c fsm.Cell) { cells[c]++ })
 		for range 400 {
