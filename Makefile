@@ -101,8 +101,8 @@ ci: ## run the steps of CI: test, test-full, jepsen, upgrade, lint, compatibilit
 	.ci/steps $(ONLY)
 
 .PHONY: compatibility
-compatibility: build ## compare the Go, protobuf and Python APIs, the CLI and the Helm chart with the newest release (ONLY=all: with every release)
-	.ci/compatibility $(filter-out all,$(or $(ONLY),newest))
+compatibility: build ## check that the APIs, the CLI and the Helm chart keep what the newest release's manual shows, or that upgrade.md has a step
+	.ci/compatibility
 
 .PHONY: jepsen
 jepsen: build ## run replication and a shard group under faults for a few minutes (as root; ARGS=--help lists the longer runs)

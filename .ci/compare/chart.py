@@ -155,8 +155,8 @@ class Chart:
     def value_facts(self, paths: Iterable[str]) -> Iterator[str]:
         for path in paths:
             schema = self.values[path]
-            yield from (f"value {path} accepts {choice}" for choice in schema.get("enum", []))
-            yield from (f"value {path} has the {rule} {schema[rule]}" for rule in schema.keys() - {"enum"})
+            yield from (f"{path}: accepts {choice}" for choice in schema.get("enum", []))
+            yield from (f"{path}: has the {rule} {schema[rule]}" for rule in schema.keys() - {"enum"})
 
     def object_facts(self, example: Values) -> Iterator[str]:
         yield from manifest_facts(self.render({}))
@@ -173,7 +173,7 @@ class Chart:
 
 
 def lost(old: Iterable[str], new: Iterable[str]) -> Iterator[str]:
-    return (f"no longer true: {fact}" for fact in set(old) - set(new))
+    return (f"{fact} (no longer true)" for fact in set(old) - set(new))
 
 
 def breaks(part: str, old: Chart, new: Chart) -> Iterator[str]:
@@ -183,10 +183,10 @@ def breaks(part: str, old: Chart, new: Chart) -> Iterator[str]:
         if part == "objects":
             yield from lost(old.object_facts(example), new.object_facts(example))
             return
-        yield from (f"value {path}: removed" for path in old.values.keys() - kept)
-        yield from (f"value {path}: add a setting for it to EXAMPLE in {__file__}" for path in kept - example.keys())
+        yield from (f"{path}: removed" for path in old.values.keys() - kept)
+        yield from (f"{path}: add a setting for it to EXAMPLE in {__file__}" for path in kept - example.keys())
         yield from lost(old.value_facts(kept), new.value_facts(kept))
-        yield from (f"value {path}: has no effect" for path in new.ignored(example))
+        yield from (f"{path}: has no effect" for path in new.ignored(example))
     except Rejected as error:
         yield f"the release's values are rejected: {error}"
 

@@ -3,6 +3,7 @@
 Prints the changes between two copies of sdk/python that can break a program which was written against the first.
 
 A name is public if a module without a leading underscore lists it in __all__, and so are the members of such a class.
+A parameter is named like a member of its function or class, so that the manual can show it, or list its change, by itself.
 The contents of the generated modules are left to the comparison of the protobuf files.
 """
 
@@ -39,11 +40,16 @@ def signature_facts(name: str, function: Any) -> Iterator[Fact]:
             continue
         if p.kind != p.KEYWORD_ONLY:
             yield name, f"takes {p.name} at position {position}"
+        if p.default is p.empty:
+            yield name, REQUIRES + p.name
+        parameter = f"{name}.{p.name}"
+        yield parameter, "exists"
         if p.kind != p.POSITIONAL_ONLY:
-            yield name, f"takes {p.name} as a keyword"
+            yield parameter, "is a keyword"
         if p.annotation is not p.empty:
-            yield name, f"takes {p.name} as {spelled(p.annotation)}"
-        yield name, REQUIRES + p.name if p.default is p.empty else f"has the default {p.name}={spelled(p.default)}"
+            yield parameter, f"has the type {spelled(p.annotation)}"
+        if p.default is not p.empty:
+            yield parameter, f"has the default {spelled(p.default)}"
     if signature.return_annotation is not signature.empty:
         yield name, f"returns {spelled(signature.return_annotation)}"
     yield name, "is awaited" if inspect.iscoroutinefunction(function) else "is called without await"
@@ -73,6 +79,8 @@ def class_facts(name: str, cls: type) -> Iterator[Fact]:
             yield from signature_facts(f"{name}.{member}", value)
         else:
             yield f"{name}.{member}", "is an attribute"
+        if isinstance(value, bool | int | float | str):
+            yield f"{name}.{member}", f"has the default {value!r}"
         if isinstance(value, property) and value.fset:
             yield f"{name}.{member}", "can be assigned"
 
@@ -114,10 +122,12 @@ def facts(root: str) -> set[Fact]:
 
 def main(old_root: str, new_root: str) -> None:
     old, new = facts(old_root), facts(new_root)
-    print(f"python: comparing {sum(what == 'exists' for _, what in old)} names", file=sys.stderr)
-    for name, what in sorted(old - new):
+    print(f"python: comparing {sum(what == 'exists' for _, what in old)} names and parameters", file=sys.stderr)
+    removed = old - new
+    for name, what in sorted(removed):
         if what == "exists":
-            print(f"{name}: removed")
+            if (name.rpartition(".")[0], "exists") not in removed:  # a class or function is reported without its members
+                print(f"{name}: removed")
         elif (name, "exists") in new and not what.startswith(REQUIRES):
             print(f"{name}: no longer {what}")
     for name, what in sorted(new - old):
