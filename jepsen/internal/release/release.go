@@ -25,7 +25,7 @@ type Release struct {
 	EnvBinary string
 }
 
-// All lists the releases that the current build must stay compatible with, oldest first. It is the only place in the code that
+// All lists the releases, oldest first. The current build must open the data of each. This is the only place in the code that
 // maps version numbers to commits. docs/operate/releases.md shows it, and scripts read it through the command in ./releases.
 var All = []Release{
 	{Version: "0.1.0", Commit: "40eab12", Level: 1, EnvBinary: "WEIR_RELEASE_BINARY"},
