@@ -3,7 +3,7 @@
 Prints the changes between two copies of sdk/python that can break a program which was written against the first.
 
 A name is public if a module without a leading underscore lists it in __all__, and so are the members of such a class.
-A parameter is named like a member of its function or class, so that the manual can show it, or list its change, by itself.
+A parameter is named like a member of its function or class, so that the manual can show or list it by itself.
 The contents of the generated modules are left to the comparison of the protobuf files.
 """
 
@@ -122,11 +122,11 @@ def facts(root: str) -> set[Fact]:
 
 def main(old_root: str, new_root: str) -> None:
     old, new = facts(old_root), facts(new_root)
-    print(f"python: comparing {sum(what == 'exists' for _, what in old)} names and parameters", file=sys.stderr)
+    print(f"python: comparing {sum(what == 'exists' for _, what in old)} names", file=sys.stderr)
     removed = old - new
     for name, what in sorted(removed):
         if what == "exists":
-            if (name.rpartition(".")[0], "exists") not in removed:  # a class or function is reported without its members
+            if (name.rpartition(".")[0], "exists") not in removed:  # a removed parent stands for its members
                 print(f"{name}: removed")
         elif (name, "exists") in new and not what.startswith(REQUIRES):
             print(f"{name}: no longer {what}")
