@@ -51,6 +51,12 @@ def reach(statement):
     sys.stdin.readline()
 
 
+def for_layer(layer):
+    """The table describes one transaction that commits at its end. Release 0.4.0 has no other kind of session."""
+    has_option = "explicit_commits" in inspect.signature(weir.sqlalchemy.Database).parameters
+    return {"explicit_commits": False} if has_option and layer == "session" else {}
+
+
 class Owner:
     def open(self, driver, layer, address, isolation, parallel, idle_timeout):
         def traced():
@@ -82,7 +88,7 @@ class Owner:
             self.close = wrapper.close
         else:
             engine = engine_for(driver, traced)
-            self.db = weir.sqlalchemy.Database(engine, idle_timeout=idle_timeout, **options)
+            self.db = weir.sqlalchemy.Database(engine, idle_timeout=idle_timeout, **options, **for_layer(layer))
             self.close = engine.dispose
 
     def begin(self, cluster, name, count, token, forbid_ddl):
@@ -220,7 +226,7 @@ class AsyncOwner:
             self.close = self.db.close
         else:
             engine = async_engine_for(self.driver, address, **default_isolation(address))
-            self.db = weir.sqlalchemy.AsyncDatabase(engine, idle_timeout=idle_timeout)
+            self.db = weir.sqlalchemy.AsyncDatabase(engine, idle_timeout=idle_timeout, **for_layer(layer))
             self.close = engine.dispose
 
     async def begin(self, cluster, name, count, token, forbid_ddl):

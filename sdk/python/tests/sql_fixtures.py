@@ -60,7 +60,7 @@ def async_engine_for(driver, address, **options):
 
 
 @asynccontextmanager
-async def database(kind, address, size=1, explicit_commits=None, **options):
+async def database(kind, address, size=1, explicit_commits=True, **options):
     driver, _, has_engine = kind.partition(" ")
     if has_engine:
         engine = async_engine_for(driver, address, pool_size=size, max_overflow=0, **options)

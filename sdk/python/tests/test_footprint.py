@@ -14,6 +14,7 @@ MANUAL = Path(__file__).parents[3] / "docs/reference/python.md"
 # What stays replaced in the whole process. The manual also lists what a block changes on its own connection.
 REPLACED = {
     "concurrent.futures.thread.ThreadPoolExecutor.submit": "ThreadPoolExecutor.submit",
+    "sqlalchemy.orm.session.Session._close_impl": "Session._close_impl",
     "sqlalchemy.orm.session.Session.__exit__": "Session.__exit__",
     "sqlalchemy.ext.asyncio.session.AsyncSession.__aexit__": "AsyncSession.__aexit__",
     "loop.run_in_executor": "run_in_executor",

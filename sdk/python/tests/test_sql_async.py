@@ -58,7 +58,7 @@ def at_each_await(coroutine, action):
             resume = functools.partial(coroutine.throw, error)
 
 
-@pytest.mark.parametrize("kind, explicit", [(kind, None) for kind in ASYNC_KINDS] + [(kind, True) for kind in ENGINES])
+@pytest.mark.parametrize("kind, explicit", [(kind, False) for kind in ASYNC_KINDS] + [(kind, True) for kind in ENGINES])
 @pytest.mark.parametrize("times", [1, 2], ids=["once", "also during the cleanup"])
 @in_loop
 async def test_a_cancellation_at_every_await(store, kind, explicit, times):
@@ -166,7 +166,8 @@ async def test_a_session_has_checkpoints_listeners_and_the_engines_isolation(sto
         v = sqlalchemy.Column(sqlalchemy.Integer, primary_key=True)
 
     heard = []
-    async with database(kind, store.address, isolation_level="SERIALIZABLE", pool_pre_ping=True) as db:
+    options = {"isolation_level": "SERIALIZABLE", "pool_pre_ping": True}
+    async with database(kind, store.address, explicit_commits=False, **options) as db:
         async with db.session(store.shard(1)) as session:
             sqlalchemy.event.listen(session.sync_session, "after_commit", lambda _: heard.append(store.values()))
             assert await session.scalar(sqlalchemy.text("SHOW transaction_isolation")) == "serializable"
@@ -341,23 +342,24 @@ async def test_concurrent_sessions_fail_their_block_even_if_the_error_is_caught(
 
 
 @pytest.mark.parametrize("kind", ENGINES)
-@pytest.mark.parametrize("choice, stored", [(True, [1, 3]), (False, [1, 2, 3, 4]), (None, [1, 2, 3])])
+@pytest.mark.parametrize("explicit, stored", [(True, [1, 3]), (False, [1, 2, 3, 4])])
 @in_loop
-async def test_the_application_chooses_what_an_early_return_means(store, kind, choice, stored):
+async def test_a_skipped_commit_raises_unless_the_block_is_meant_to_commit(store, kind, explicit, stored):
     async def deliver(session, value):
         await execute(session, store.insert(value))
         if value % 2:
             await session.commit()
 
     def outcome(value):
-        is_clear = choice is not None or value % 2
-        return suppress() if is_clear else pytest.raises(weir.sql.RolledBack, match="explicit_commits=")
+        is_clear = not explicit or value % 2
+        return suppress() if is_clear else pytest.raises(weir.sql.RolledBack, match=r"await session.commit\(\)")
 
     shard = store.shard(1)
-    async with database(kind, store.address, explicit_commits=choice) as db:
+    async with database(kind, store.address, explicit_commits=explicit) as db:
         for value in (1, 2, 5):
-            async with db.session(shard) as session:
-                await deliver(session, value)
+            with outcome(value):
+                async with db.session(shard) as session:
+                    await deliver(session, value)
             with outcome(value):
                 async with db.transaction(shard) as connection, AsyncSession(bind=connection) as session:
                     await deliver(session, value + 2)
@@ -366,8 +368,27 @@ async def test_the_application_chooses_what_an_early_return_means(store, kind, c
 
 @pytest.mark.parametrize("kind", ENGINES)
 @in_loop
+async def test_by_default_a_commit_that_has_returned_stays(store, kind):
+    engine = async_engine_for(kind.split()[0], store.address)
+    db, shard = weir.sqlalchemy.AsyncDatabase(engine), store.shard(1)
+    with pytest.raises(KeyError):
+        async with db.session(shard) as session:
+            await execute(session, store.insert(1))
+            await session.commit()
+            await execute(session, store.insert(2))
+            raise KeyError
+    with pytest.raises(weir.sql.RolledBack, match="remove that call"):
+        async with db.transaction(shard) as connection:
+            await execute(connection, store.insert(3))
+            await connection.commit()
+    await engine.dispose()
+    assert store.values() == [1]
+
+
+@pytest.mark.parametrize("kind", ENGINES)
+@in_loop
 async def test_a_session_continues_after_a_rejected_commit_until_it_is_fenced(store, kind):
-    async with database(kind, store.address, explicit_commits=True) as db:
+    async with database(kind, store.address) as db:
         with pytest.raises(weir.NotOwner):
             async with db.session(store.shard(1)) as session:
                 await execute(session, "CREATE TEMP TABLE t (v int UNIQUE DEFERRABLE INITIALLY DEFERRED)")
@@ -386,7 +407,7 @@ async def test_a_session_continues_after_a_rejected_commit_until_it_is_fenced(st
 @pytest.mark.parametrize("kind", ENGINES)
 @in_loop
 async def test_a_session_can_record_the_timeout_of_its_query(store, kind):
-    async with database(kind, store.address, explicit_commits=True) as db, db.session(store.shard(1)) as session:
+    async with database(kind, store.address) as db, db.session(store.shard(1)) as session:
         for value in (1, 2):
             await execute(session, store.insert(-value))
             with pytest.raises(asyncio.TimeoutError):
@@ -400,7 +421,7 @@ async def test_a_session_can_record_the_timeout_of_its_query(store, kind):
 @pytest.mark.parametrize("kind", ENGINES)
 @in_loop
 async def test_a_session_that_reconnects_in_a_child_task_continues_in_its_parent(store, kind):
-    async with database(kind, store.address, explicit_commits=True) as db, db.session(store.shard(1)) as session:
+    async with database(kind, store.address) as db, db.session(store.shard(1)) as session:
         for value in (1, 2):
             with pytest.raises(asyncio.TimeoutError):
                 await asyncio.wait_for(execute(session, "SELECT pg_sleep(3)"), 0.1)

@@ -96,7 +96,8 @@ def test_a_rollback_cannot_undo_earlier_events(store):
                 connection.exec_driver_sql(store.insert(n))
             connection.connection.rollback()
 
-        weir.sqlalchemy.Database(engine_for("sqlite3", store.connect)).consume(shard, "c", batch)
+        engine = engine_for("sqlite3", store.connect)
+        weir.sqlalchemy.Database(engine, explicit_commits=False).consume(shard, "c", batch)
 
     with pytest.raises(weir.WeirError, match="SHARD_CURSOR_MISUSED"):
         consume(store.shard(1), commits=False)

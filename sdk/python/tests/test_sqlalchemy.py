@@ -37,6 +37,15 @@ def db(engine):
 
 
 @pytest.fixture
+def implicit(engine):
+    return weir.sqlalchemy.Database(engine, explicit_commits=False)
+
+
+def abandoned():
+    return pytest.raises(weir.sql.RolledBack, match=r"add session.commit\(\).*session.rollback\(\)")
+
+
+@pytest.fixture
 def row(store):
     class Row(declarative_base()):
         __tablename__ = store.table
@@ -52,17 +61,17 @@ def skip_duplicate(session, duplicate):
     session.rollback()
 
 
-def test_only_the_block_commits(store, engine, db, row):
-    with pytest.raises(KeyError), db.session(store.shard(1), binds={row: engine}) as session:
+def test_only_the_block_commits(store, engine, implicit, row):
+    with pytest.raises(KeyError), implicit.session(store.shard(1), binds={row: engine}) as session:
         session.add(row(v=1))
         session.commit()
         raise KeyError
     assert store.values() == []
 
 
-def test_a_rollback_undoes_the_work_since_the_last_commit(store, db, row):
+def test_a_rollback_undoes_the_work_since_the_last_commit(store, implicit, row):
     store.write(store.shard(1), 1)
-    with db.session(store.shard(1)) as session:
+    with implicit.session(store.shard(1)) as session:
         for kept in (2, 3, 4):
             session.execute(text(store.insert(-kept)))
             skip_duplicate(session, row(v=1))
@@ -103,23 +112,23 @@ def test_the_rollback_of_an_inner_begin_is_no_success(store):
             raise KeyError
 
 
-def test_a_plain_session_needs_no_savepoint(store, db, row):
-    with db.session(store.shard(1)) as session:
+def test_a_plain_session_needs_no_savepoint(store, implicit, row):
+    with implicit.session(store.shard(1)) as session:
         session.add(row(v=1))
         block = weir.sqlalchemy.Binding.of(session.connection()).block
     assert (store.values(), block._checkpoints) == ([1], 0)
 
 
-def test_listeners_hear_only_of_a_real_commit(store, db, row):
+def test_listeners_hear_only_of_a_real_commit(store, implicit, row):
     shard, heard, first = store.shard(1), [], row(v=1)
 
     def listener(session):
         heard.append((first.v, store.values()))
 
-    with db.session(shard) as session:
+    with implicit.session(shard) as session:
         event.listen(session, "after_commit", listener)
         session.add(first)
-    with pytest.raises(weir.NotOwner), db.session(shard) as session:
+    with pytest.raises(weir.NotOwner), implicit.session(shard) as session:
         event.listen(session, "after_commit", listener)
         session.add(row(v=2))
         session.commit()
@@ -176,9 +185,9 @@ def test_a_closed_connection_takes_no_transaction_into_the_pool(store, engine, d
     assert store.values() == [2]
 
 
-def test_flushed_work_also_commits_after_a_rollback(store, db, row):
+def test_flushed_work_also_commits_after_a_rollback(store, implicit, row):
     store.write(store.shard(1), 1)
-    with db.transaction(store.shard(1)) as connection:
+    with implicit.transaction(store.shard(1)) as connection:
         for value in (2, 4):
             with Session(bind=connection) as session:
                 skip_duplicate(session, row(v=1))
@@ -190,10 +199,10 @@ def test_flushed_work_also_commits_after_a_rollback(store, db, row):
     assert store.values() == [1, 2, 3, 4, 5]
 
 
-def test_a_rollback_keeps_the_messages_of_an_earlier_commit(store, db, row):
+def test_a_rollback_keeps_the_messages_of_an_earlier_commit(store, implicit, row):
     store.write(store.shard(1), 1)
     sent = []
-    with db.session(store.shard(1)) as session:
+    with implicit.session(store.shard(1)) as session:
         event.listen(session, "after_commit", lambda s: sent.extend(s.info.pop("queue", [])))
         event.listen(session, "after_rollback", lambda s: s.info.pop("queue", None))
         for value in (2, 1, 3):
@@ -206,9 +215,9 @@ def test_a_rollback_keeps_the_messages_of_an_earlier_commit(store, db, row):
     assert sent == [2, 3]
 
 
-@pytest.mark.parametrize("finish", [Session.flush, Session.commit])
-def test_an_error_that_leaves_a_session_discards_only_its_work(store, db, row, finish):
-    with db.transaction(store.shard(1)) as connection:
+@pytest.mark.parametrize("explicit, finish", [(False, Session.flush), (False, Session.commit), (True, Session.commit)])
+def test_an_error_that_leaves_a_session_discards_only_its_work(store, engine, row, explicit, finish):
+    with weir.sqlalchemy.Database(engine, explicit_commits=explicit).transaction(store.shard(1)) as connection:
         for value in range(1, 5):
             with suppress(ZeroDivisionError), Session(bind=connection) as session:
                 session.add(row(v=value))
@@ -224,8 +233,8 @@ def test_an_error_that_leaves_a_session_discards_only_its_work(store, db, row, f
 
 # In SQLAlchemy 1.4, closing a session rolls back the savepoint that it has joined, also without Weir.
 @pytest.mark.parametrize("in_savepoint", [False] if LEGACY else [False, True])
-def test_a_failed_lookup_in_a_second_session_costs_the_first_nothing(store, db, row, in_savepoint):
-    with db.session(store.shard(1)) as outer, outer.begin_nested() if in_savepoint else nullcontext():
+def test_a_failed_lookup_in_a_second_session_costs_the_first_nothing(store, implicit, row, in_savepoint):
+    with implicit.session(store.shard(1)) as outer, outer.begin_nested() if in_savepoint else nullcontext():
         outer.add(row(v=1))
         outer.flush()
         with pytest.raises(sqlalchemy.exc.NoResultFound), Session(bind=outer.connection()) as inner:
@@ -240,24 +249,23 @@ def book(session, row, value):
     assert 1 / (value % 2)
 
 
-@pytest.mark.parametrize("scope, outcome", [(lambda session: session, ([3], "ok")), (closing, ([2, 3], "warning"))])
-def test_only_an_error_that_leaves_its_with_statement_rolls_a_session_back(store, db, row, scope, outcome):
-    shard = store.shard(1)
-    with db.transaction(shard) as connection:
+@pytest.mark.parametrize("scope, outcome, stored", [(lambda s: s, nullcontext, [3]), (closing, abandoned, [])])
+def test_only_an_error_that_leaves_its_with_statement_rolls_a_session_back(store, db, row, scope, outcome, stored):
+    with outcome(), db.transaction(store.shard(1)) as connection:
         for value in (2, 3):
             with suppress(ZeroDivisionError), scope(Session(bind=connection)) as session:
                 book(session, row, value)
                 session.commit()
-    assert (store.values(), health_of(shard)) == outcome
+    assert store.values() == stored
 
 
-def test_code_that_only_flushes_keeps_its_work_despite_errors(store, db, row):
+def test_code_that_only_flushes_keeps_its_work_despite_errors(store, implicit, row):
     def create(session, value, commit=False):
         book(session, row, value)
         if commit:
             session.commit()
 
-    with db.transaction(store.shard(1)) as connection, closing(Session(bind=connection)) as session:
+    with implicit.transaction(store.shard(1)) as connection, closing(Session(bind=connection)) as session:
         for value in range(2, 7):
             try:
                 with session.begin_nested():
@@ -278,45 +286,44 @@ def test_a_session_without_remaining_writes_needs_no_commit(store, db, row):
 
 
 def test_a_rollback_that_cannot_reach_its_writes_fails_the_block(store, db):
-    with pytest.raises(weir.sql.RolledBack, match="one session at a time"), db.session(store.shard(1)) as session:
+    with pytest.raises(weir.sql.RolledBack, match="one session at a time"), own_session(db, store.shard(1)) as session:
         session.execute(text(store.insert(1)))
         Session(bind=session.connection()).execute(text("SELECT 1"))
         session.rollback()
     assert store.values() == []
 
 
-@pytest.mark.parametrize("level", [logging.WARNING, logging.CRITICAL])
-@pytest.mark.parametrize("choice, stored", [(None, [2]), (False, [2]), (True, [])])
-def test_only_the_option_decides_what_a_skipped_commit_stores(store, engine, row, caplog, level, choice, stored):
-    caplog.set_level(level, "app")
-    with weir.sqlalchemy.Database(engine, explicit_commits=choice).session(store.shard(1)) as session:
-        try:
-            book(session, row, 2)
-            session.commit()
-        except ZeroDivisionError:
-            logging.getLogger("app").exception("failed")
-    assert store.values() == stored
-
-
-def test_a_commit_of_the_connection_covers_its_session(store, engine, db, row):
-    with weir.sqlalchemy.Database(engine).transaction(store.shard(1)) as connection:
-        with Session(bind=connection) as session:
-            book(session, row, 1)
-            connection.get_transaction().commit()
+def test_a_commit_of_the_connection_covers_its_session(store, engine, implicit, row):
+    with implicit.transaction(store.shard(1)) as connection, suppress(KeyError), Session(bind=connection) as session:
+        book(session, row, 1)
+        connection.get_transaction().commit()
+        Session(bind=connection).query(row).all()
+        raise KeyError
+    weir.sqlalchemy.Database(engine)
     assert store.values() == [1]
     assert len(engine.dispatch.commit) == 1
 
 
-@pytest.mark.parametrize("choice, health", [(None, "warning"), (False, "ok")])
-def test_a_session_may_commit_some_work_and_leave_the_rest_to_the_block(store, engine, row, choice, health):
+@pytest.mark.parametrize("commit", [lambda c: c.get_transaction().commit(), lambda c: c.connection.commit()])
+def test_a_commit_of_the_connection_that_would_not_be_real_does_not_return(store, db, commit):
+    def refusal():
+        return pytest.raises(weir.sql.RolledBack, match="remove that call")
+
+    with refusal(), db.transaction(store.shard(1)) as connection:
+        with Session(bind=connection) as session, session.begin():
+            session.execute(text(store.insert(1)))
+        with refusal():
+            commit(connection)
+    assert store.values() == []
+
+
+def test_a_session_may_commit_some_work_and_leave_the_rest_to_the_block(store, implicit, row):
     shard = store.shard(1)
-    with weir.sqlalchemy.Database(engine, explicit_commits=choice).transaction(shard) as connection:
-        with Session(bind=connection) as session:
-            book(session, row, 1)
-            session.commit()
-            book(session, row, 3)
-            logging.error("the cache is down")
-    assert (store.values(), health_of(shard)) == ([1, 3], health)
+    with implicit.transaction(shard) as connection, Session(bind=connection) as session:
+        book(session, row, 1)
+        session.commit()
+        book(session, row, 3)
+    assert (store.values(), health_of(shard)) == ([1, 3], "ok")
 
 
 def deliver(session, row, value):
@@ -343,22 +350,110 @@ def unclosed_session(db, shard):
 SCOPES = [weir.sqlalchemy.Database.session, own_session, unclosed_session]
 
 
+WRITES = {
+    "pending": lambda session, row: session.add(row(v=2)),
+    "changed": lambda session, row: setattr(session.get(row, 1), "v", 2),
+    "deleted": lambda session, row: session.delete(session.get(row, 1)),
+    "flushed": lambda session, row: book(session, row, 3),
+    "executed": lambda session, row: session.execute(sqlalchemy.delete(row)),
+    "many": lambda session, row: session.execute(sqlalchemy.insert(row.__table__), [{"v": 2}, {"v": 3}]),
+    "in a savepoint": lambda session, row: (session.begin_nested(), book(session, row, 3)),
+}
+
+
 @pytest.mark.parametrize("scope", SCOPES)
-@pytest.mark.parametrize("values", [[1, 2], [2, 1]])
-@pytest.mark.parametrize("choice, outcome", [
-    (True, ([1], "ok")), (False, ([1, 2], "ok")), (None, ([1, 2], "warning")),
-])
-def test_the_application_chooses_what_an_early_return_means(store, engine, row, scope, values, choice, outcome):
-    db, shard = weir.sqlalchemy.Database(engine, explicit_commits=choice), store.shard(1)
-    for value in values:
+@pytest.mark.parametrize("ending", [Session.close, lambda session: None], ids=["closed", "left"])
+def test_a_session_that_ends_with_writes_raises(store, db, row, scope, ending):
+    shard = store.shard(1)
+    store.write(shard, 1)
+    for write in WRITES.values():
+        with abandoned(), scope(db, shard) as session:
+            write(session, row)
+            ending(session)
         with scope(db, shard) as session:
-            deliver(session, row, value)
-    stored, health = outcome
-    assert store.values() == stored
-    assert health_of(shard) == ("ok" if scope is SCOPES[0] else health)  # the block is meant to commit its own session
+            write(session, row)
+            session.rollback()
+            ending(session)
+    assert store.values() == [1]
 
 
-def test_discarding_sessions_store_what_they_would_on_an_engine(store, engine, row):
+@pytest.mark.parametrize("scope", SCOPES)
+def test_the_debit_of_a_failed_transfer_stays_only_by_choice(store, db, implicit, row, scope):
+    def transfer(db, value):
+        with scope(db, store.shard(1)) as session, suppress(ZeroDivisionError):
+            book(session, row, value)
+            session.commit()
+
+    with abandoned():
+        transfer(db, 2)
+    transfer(implicit, 4)
+    assert store.values() == [4]
+
+
+@pytest.mark.parametrize("scope", SCOPES)
+def test_a_session_that_has_nothing_to_lose_needs_no_commit(store, db, row, scope):
+    with scope(db, store.shard(1)) as session:
+        deliver(session, row, 1)
+        found = session.query(row).filter(sqlalchemy.literal("Acme (UK)") != "").one()
+        found.v = found.v
+        session.query(sqlalchemy.func.count(row.v)).scalar()
+        with suppress(ZeroDivisionError), session.begin_nested():
+            book(session, row, 2)
+        session.execute(text(f"UPDATE {store.table} SET v = 0 WHERE v = 9"))
+    assert store.values() == [1]
+
+
+@pytest.mark.parametrize("scope", SCOPES)
+def test_a_later_statement_without_an_effect_hides_no_write(store, db, row, scope):
+    with abandoned(), scope(db, store.shard(1)) as session:
+        book(session, row, 1)
+        with suppress(ZeroDivisionError), session.begin_nested():
+            book(session, row, 2)
+        session.execute(text(f"UPDATE {store.table} SET v = 0 WHERE v = 9"))
+
+
+def test_begin_commits_a_session(store, db, row):
+    with db.session(store.shard(1)) as session, session.begin():
+        session.add(row(v=1))
+    assert store.values() == [1]
+
+
+def test_a_read_only_session_may_call_any_function(store, db):
+    query = text("SELECT replace('a', 'a', 'b')")
+    with db.session(store.shard(1), read_only=True) as session:
+        assert session.scalar(query) == "b"
+    with abandoned(), db.session(store.shard(1)) as session:
+        session.scalar(query)
+
+
+def test_an_error_leaves_a_session_with_writes_unchanged(store, db, row):
+    with pytest.raises(KeyError), db.session(store.shard(1)) as session, closing(session):
+        book(session, row, 1)
+        raise KeyError
+
+
+def test_a_new_connection_does_not_hide_abandoned_writes(store, db, row):
+    with abandoned(), db.session(store.shard(1)) as session:
+        book(session, row, 1)
+        session.invalidate()
+    with abandoned(), db.session(store.shard(1)) as session:
+        session.connection().invalidate()
+        session.rollback()
+        session.add(row(v=1))
+
+
+def test_a_write_to_another_database_needs_a_commit(store, db, row, tmp_path):
+    other = sqlalchemy.create_engine(f"sqlite:///{tmp_path}/other")
+    row.metadata.create_all(other)
+    with db.session(store.shard(1), binds={row: other}) as session:
+        deliver(session, row, 1)
+        session.query(row).one()
+    with abandoned(), db.session(store.shard(1), binds={row: other}) as session:
+        deliver(session, row, 2)
+    other.dispose()
+
+
+def test_sessions_store_what_they_would_on_an_engine(store, engine, row):
     def run(bind):
         choose = random.Random(1).choice
         for first in range(0, 400, 5):
@@ -368,6 +463,7 @@ def test_discarding_sessions_store_what_they_would_on_an_engine(store, engine, r
                         session.add(row(v=value))
                         choose([int, session.flush, {}.popitem])()
                     choose([int, int, session.commit, session.rollback])()
+                choose([session.commit, session.rollback])()
 
     if store.driver == "sqlite3":
         pytest.skip("outside a block, this driver begins no transaction for a savepoint")
@@ -375,39 +471,32 @@ def test_discarding_sessions_store_what_they_would_on_an_engine(store, engine, r
     run(plain)
     plain.dispose()
     expected = store.values()
-    with weir.sqlalchemy.Database(engine, explicit_commits=True).transaction(store.shard(1)) as connection:
+    with weir.sqlalchemy.Database(engine).transaction(store.shard(1)) as connection:
         connection.execute(text(f"DELETE FROM {store.table}"))
         run(connection)
     assert store.values() == expected and 50 < len(expected) < 350
 
 
-def test_the_session_of_a_block_also_discards_the_writes_of_its_connection(store, engine, row):
-    with weir.sqlalchemy.Database(engine, explicit_commits=True).session(store.shard(1)) as session:
+@pytest.mark.parametrize("execute", [
+    lambda session, sql: session.connection().execute(text(sql)),
+    lambda session, sql: session.connection().connection.cursor().execute(sql),
+], ids=["connection", "cursor"])
+def test_a_write_past_the_session_needs_a_commit_too(store, db, row, execute):
+    with abandoned(), db.session(store.shard(1)) as session:
         deliver(session, row, 1)
-        session.connection().execute(text(store.insert(2)))
+        execute(session, store.insert(2))
     assert store.values() == [1]
 
 
-def test_a_session_does_not_discard_the_writes_of_another_user_of_the_connection(store, engine, row):
-    db = weir.sqlalchemy.Database(engine, explicit_commits=True)
-    with pytest.raises(weir.sql.RolledBack, match="one session at a time"), own_session(db, store.shard(1)) as session:
-        deliver(session, row, 2)
-        session.bind.execute(text(store.insert(1)))
-
-
-def test_an_unknown_choice_is_rejected(engine):
+@pytest.mark.parametrize("choice", [None, "rollback"])
+def test_an_unknown_choice_is_rejected(engine, choice):
     with pytest.raises(TypeError, match="True or False"):
-        weir.sqlalchemy.Database(engine, explicit_commits="rollback")
+        weir.sqlalchemy.Database(engine, explicit_commits=choice)
 
 
-@pytest.fixture
-def explicit(engine):
-    return weir.sqlalchemy.Database(engine, explicit_commits=True)
-
-
-def test_each_explicit_commit_is_real_and_its_listeners_run_at_once(store, explicit, row):
+def test_each_explicit_commit_is_real_and_its_listeners_run_at_once(store, db, row):
     heard = []
-    with pytest.raises(KeyError), explicit.session(store.shard(1)) as session:
+    with pytest.raises(KeyError), db.session(store.shard(1)) as session:
         event.listen(session, "after_commit", lambda _: heard.append(store.values()))
         deliver(session, row, 1)
         skip_duplicate(session, row(v=1))
@@ -419,8 +508,8 @@ def test_each_explicit_commit_is_real_and_its_listeners_run_at_once(store, expli
 
 
 @pytest.mark.parametrize("ending", ["commit", "rollback"])
-def test_a_successor_fences_the_next_transaction_of_a_session(store, explicit, row, ending):
-    with pytest.raises(weir.NotOwner), explicit.session(store.shard(1)) as session:
+def test_a_successor_fences_the_next_transaction_of_a_session(store, db, row, ending):
+    with pytest.raises(weir.NotOwner), db.session(store.shard(1)) as session:
         session.query(row).all()
         getattr(session, ending)()
         store.write(store.shard(2), 2)
@@ -431,9 +520,9 @@ def test_a_successor_fences_the_next_transaction_of_a_session(store, explicit, r
     assert store.values() == [2]
 
 
-def test_an_explicit_commit_needs_the_lease(store, explicit, row):
+def test_an_explicit_commit_needs_the_lease(store, db, row):
     shard = store.shard(1)
-    with pytest.raises(weir.NotOwner), explicit.session(shard) as session:
+    with pytest.raises(weir.NotOwner), db.session(shard) as session:
         book(session, row, 1)
         ownership_of(shard).period.deadline = 0
         with pytest.raises(weir.NotOwner):
@@ -441,23 +530,23 @@ def test_an_explicit_commit_needs_the_lease(store, explicit, row):
     assert store.values() == []
 
 
-def test_a_cursor_cannot_write_between_two_transactions(store, explicit):
-    with pytest.raises(weir.WeirError, match="SHARD_TX_ENDED"), explicit.session(store.shard(1)) as session:
+def test_a_cursor_cannot_write_between_two_transactions(store, db):
+    with pytest.raises(weir.WeirError, match="SHARD_TX_ENDED"), db.session(store.shard(1)) as session:
         cursor = session.connection().connection.cursor()
         session.commit()
         cursor.execute(store.insert(1))
     assert store.values() == []
 
 
-def test_a_session_refuses_another_isolation_level(store, explicit):
-    with pytest.raises(weir.WeirError, match="create_engine"), explicit.session(store.shard(1)) as session:
+def test_a_session_refuses_another_isolation_level(store, db):
+    with pytest.raises(weir.WeirError, match="create_engine"), db.session(store.shard(1)) as session:
         session.connection(execution_options={"isolation_level": "SERIALIZABLE"})
 
 
-def test_commits_excuse_a_long_session(store, explicit, row, monkeypatch):
+def test_commits_excuse_a_long_session(store, db, row, monkeypatch):
     shard, seen = store.shard(1), []
     monkeypatch.setattr("weir._sql.fenced.BLOCK_STALL", 0)
-    with explicit.session(shard) as session:
+    with db.session(shard) as session:
         seen.append(health_of(shard))
         monkeypatch.setattr("weir._sql.fenced.BLOCK_STALL", 30)
         deliver(session, row, 1)
@@ -466,21 +555,14 @@ def test_commits_excuse_a_long_session(store, explicit, row, monkeypatch):
 
 
 @pytest.mark.parametrize("scope", SCOPES)
-def test_the_uncommitted_writes_of_a_function_are_discarded(store, explicit, scope):
+def test_a_function_that_may_write_needs_a_commit(store, db, scope):
     if not store.driver.startswith("psycopg"):
         pytest.skip("the function is written for PostgreSQL")
-    with scope(explicit, store.shard(1)) as session:
+    with abandoned(), scope(db, store.shard(1)) as session:
         session.execute(text(f"CREATE FUNCTION pg_temp.reserve() RETURNS void LANGUAGE sql AS '{store.insert(1)}'"))
         session.commit()
         session.execute(text("SELECT pg_temp.reserve()"))
     assert store.values() == []
-
-
-def test_an_update_that_finds_no_row_needs_no_commit(store, db):
-    shard = store.shard(1)
-    with own_session(db, shard) as session:
-        session.execute(text(f"UPDATE {store.table} SET v = 0"))
-    assert health_of(shard) == "ok"
 
 
 def test_each_deferred_listener_finds_the_attributes_of_its_commit(store, db, row):
@@ -493,10 +575,13 @@ def test_each_deferred_listener_finds_the_attributes_of_its_commit(store, db, ro
     assert (sent, health_of(shard)) == ([1, 3], "ok")
 
 
+@pytest.mark.parametrize("explicit", [True, False])
 @pytest.mark.parametrize("pattern", ["values", "object", "overwritten", "listener"])
-def test_health_warns_if_deferred_listeners_see_a_later_state(store, db, row, pattern):
-    shard, order = store.shard(1), row(v=0)
-    with db.session(shard) as session:
+def test_deferred_listeners_do_not_see_a_later_state_unnoticed(store, engine, row, pattern, explicit):
+    db, shard, order = weir.sqlalchemy.Database(engine, explicit_commits=explicit), store.shard(1), row(v=0)
+    is_refused = explicit and pattern != "values"
+    outcome = pytest.raises(weir.sql.RolledBack, match="a new session for each commit") if is_refused else nullcontext()
+    with outcome, own_session(db, shard) as session:
         for value in (1, 3):
             if value == 1 or pattern == "listener":
                 event.listen(session, "after_commit", lambda _: None)
@@ -504,7 +589,8 @@ def test_health_warns_if_deferred_listeners_see_a_later_state(store, db, row, pa
                 session.info.clear()
             session.info.setdefault("queue", []).append(order if pattern == "object" else value)
             deliver(session, row, value)
-    assert health_of(shard) == ("ok" if pattern == "values" else "warning")
+    assert store.values() == ([] if is_refused else [1, 3])
+    assert health_of(shard) == ("ok" if explicit or pattern == "values" else "warning")
 
 
 @pytest.mark.parametrize("kind", [list, tuple, set, dict.fromkeys])
@@ -541,28 +627,28 @@ def test_a_new_queue_is_told_from_a_copy_with_the_same_messages(store, db, row, 
     assert (sent, hasattr(session, "queue")) == (commits, False)
 
 
-def test_the_options_of_a_connection_end_with_its_transaction(store, explicit, row):
-    with explicit.session(store.shard(1)) as session:
+def test_the_options_of_a_connection_end_with_its_transaction(store, db, row):
+    with db.session(store.shard(1)) as session:
         session.connection(execution_options={"schema_translate_map": {None: "tenant"}})
         session.commit()
         deliver(session, row, 1)
     assert store.values() == [1]
 
 
-def test_a_commit_is_real_although_the_connection_was_used_first(store, explicit, row):
-    with explicit.session(store.shard(1)) as session:
+def test_a_commit_is_real_although_the_connection_was_used_first(store, db, row):
+    with db.session(store.shard(1)) as session:
         session.add(row(v=1))
         assert sqlalchemy.inspect(session.bind).has_table(store.table)
         session.commit()
         assert store.values() == [1]
 
 
-def test_a_second_session_can_use_the_connection_only_between_transactions(store, explicit, row):
+def test_a_second_session_can_use_the_connection_only_between_transactions(store, db, row):
     def audit(first, value=3):
         with Session(first.get_bind()) as second:
             deliver(second, row, value)
 
-    with pytest.raises(weir.sql.RolledBack, match="that one first"), explicit.session(store.shard(1)) as session:
+    with pytest.raises(weir.sql.RolledBack, match="that one first"), db.session(store.shard(1)) as session:
         event.listen(session, "after_commit", audit)
         deliver(session, row, 1)
         session.query(row).all()
@@ -571,8 +657,8 @@ def test_a_second_session_can_use_the_connection_only_between_transactions(store
 
 
 @pytest.mark.parametrize("has_successor", [False, True])
-def test_a_new_connection_follows_a_rollback_and_is_fenced(store, engine, explicit, row, has_successor):
-    with explicit.session(store.shard(1), binds={row: engine}) as session:
+def test_a_new_connection_follows_a_rollback_and_is_fenced(store, engine, db, row, has_successor):
+    with db.session(store.shard(1), binds={row: engine}) as session:
         book(session, row, 1)
         session.connection().invalidate()
         with pytest.raises((weir.WeirError, SQLAlchemyError)):
@@ -588,7 +674,7 @@ def test_a_new_connection_follows_a_rollback_and_is_fenced(store, engine, explic
 def test_only_the_time_inside_a_transaction_counts_as_idle(store, engine, row, caplog):
     if not store.driver.startswith("psycopg"):
         pytest.skip("the test asks PostgreSQL for its sessions")
-    with weir.sqlalchemy.Database(engine, 2, explicit_commits=True).session(store.shard(1)) as session:
+    with weir.sqlalchemy.Database(engine, 2).session(store.shard(1)) as session:
         deliver(session, row, 1)
         time.sleep(2.1)
         pid = session.scalar(text("SELECT pg_backend_pid()"))
@@ -605,7 +691,7 @@ def test_health_names_a_repeated_idle_timeout(store, engine, row):
     if not store.driver.startswith("psycopg"):
         pytest.skip("the test asks PostgreSQL for its sessions")
     shard, seen = store.shard(1), []
-    with weir.sqlalchemy.Database(engine, 1, explicit_commits=True).session(shard) as session:
+    with weir.sqlalchemy.Database(engine, 1).session(shard) as session:
         for value in (1, 3):
             pid = session.scalar(text("SELECT pg_backend_pid()"))
             eventually(lambda: not store.plain(f"SELECT 1 FROM pg_stat_activity WHERE pid = {pid}"))

@@ -11,7 +11,7 @@ import weir.sql
 import weir.sqlalchemy
 
 pytestmark = pytest.mark.parametrize("store", ["psycopg2"], indirect=True)
-every_choice = pytest.mark.parametrize("choice, health", [(True, None), (None, "warning"), (False, "ok")])
+every_choice = pytest.mark.parametrize("choice, health", [(True, None), (False, "ok")])
 TENANT = text("SET LOCAL app.tenant = 'a'")
 
 
@@ -22,14 +22,14 @@ def engine(store):
     engine.dispose()
 
 
-def commit_rows(store, engine, choice, preludes, first=(), scope=Session):
+def commit_rows(store, engine, choice, preludes, first=()):
     """Returns the shard's health after one block with a row and a commit for each list of statements."""
     shard = store.shard(1)
     with weir.sqlalchemy.Database(engine, explicit_commits=choice).transaction(shard) as connection:
         for statement in first:
             connection.execute(statement)
         for value, prelude in enumerate(preludes):
-            with scope(connection) as session:
+            with Session(connection) as session:
                 for statement in [*prelude, text(store.insert(value))]:
                     session.execute(statement)
                 session.commit()
@@ -37,14 +37,13 @@ def commit_rows(store, engine, choice, preludes, first=(), scope=Session):
 
 
 @every_choice
-@pytest.mark.parametrize("scope", [Session, nullcontext])
 @pytest.mark.parametrize("setting", [
     TENANT, text("SELECT set_config('app.tenant', 'a', true)"), select(func.set_config("app.tenant", "a", True)),
     text("-- for row security\n  SET LOCAL app.tenant = 'a'"),
 ])
-def test_no_row_is_silently_written_under_the_setting_of_another(store, engine, scope, setting, choice, health):
+def test_no_row_is_silently_written_under_the_setting_of_another(store, engine, setting, choice, health):
     with nullcontext() if health else pytest.raises(weir.sql.RolledBack, match="app.tenant.*db.session"):
-        assert commit_rows(store, engine, choice, [[setting], []], scope=scope) == health
+        assert commit_rows(store, engine, choice, [[setting], []]) == health
     assert store.values() == ([0, 1] if health else [])
 
 
@@ -74,7 +73,7 @@ def test_state_that_reaches_no_other_row_by_mistake_is_allowed(store, engine, fi
 @pytest.mark.parametrize("where, is_refused", [("first row", True), ("each row", False), ("block", False)])
 def test_no_row_is_silently_written_to_the_schema_of_another(store, engine, ending, where, is_refused):
     options = {"schema_translate_map": {None: "tenant"}}
-    db = weir.sqlalchemy.Database(engine, explicit_commits=True)
+    db = weir.sqlalchemy.Database(engine)
     with pytest.raises(weir.sql.RolledBack, match="schema_translate_map") if is_refused else nullcontext():
         with db.transaction(store.shard(1)) as connection, Session(connection) as session:
             connection.execution_options(**options if where == "block" else {})

@@ -22,7 +22,6 @@ from weir._sql.block import Block
 from weir._sql.fenced import Fence, Loan
 from weir._sql.orm import Binding, listen_to, roll_back_on_async_exit
 from weir._sql.reconnecting import Reconnecting
-from weir._sql.session_policy import SessionPolicy
 from weir._sql.turns import Turns
 from weir._sql.waits import TaskWaits
 
@@ -35,32 +34,33 @@ __all__ = ["AsyncDatabase", "Database"]
 class Database(Fence[Connection]):
     """Runs fenced transactions on an engine with one of the drivers of `weir.sql`, and gives your code a Connection.
 
-    Set `explicit_commits` if your sessions call `commit()` for all work that should stay, as on an engine. If it is
-    False, a block also commits what its sessions have left uncommitted. docs/shards/python.md describes the default.
+    A session must commit or roll back what it writes, or else its block raises `RolledBack`. With
+    `explicit_commits=False`, every block is one transaction, and also commits what its sessions have left uncommitted.
     """
 
     def __init__(
         self, engine: Engine, idle_timeout: float | None = None, parallel: bool = False,
-        *, explicit_commits: bool | None = None,
+        *, explicit_commits: bool = True,
     ) -> None:
+        if not isinstance(explicit_commits, bool):
+            raise TypeError(f"explicit_commits must be True or False, not {explicit_commits!r}; leave it out for True")
         super().__init__(engine, idle_timeout, parallel)
         if engine.dialect.is_async and not isinstance(self._waits, TaskWaits):
             raise TypeError("this engine has an async driver; use weir.sqlalchemy.AsyncDatabase")
         listen_to(engine)
-        self._policy = SessionPolicy(explicit_commits, keeps_in_doubt=not engine.dialect.is_async)
+        self._explicit_commits = explicit_commits
         self._engine = engine
         self._turns = Turns(_capacity(engine.pool), self._waits)
 
     @contextmanager
     def session(self, shard: Shard, read_only: bool = False, **options: Any) -> Iterator[Session]:
-        """With `explicit_commits`, this is an ordinary session, each of whose transactions is fenced.
+        """Opens an ordinary session, each of whose transactions is fenced. End its work with `commit` or `rollback`.
 
-        Otherwise it is `transaction` for the ORM, and is flushed at the end. Its own `commit` then only flushes, and
-        `rollback` undoes the work since then. Listeners of `after_commit` run once the block has committed.
+        With `explicit_commits=False`, it is `transaction` for the ORM, and is flushed at the end. Its own `commit` then
+        only flushes, and `rollback` undoes the work since then. Listeners of `after_commit` wait for the real one.
         """
-        self._policy.note_session()
         blocks: AbstractContextManager[Any] = nullcontext(partial(self.transaction, shard, read_only))
-        if self._policy.discards:
+        if self._explicit_commits:
             blocks = self._series(shard, read_only)
         with blocks as open_block, ExitStack() as after_listeners, ExitStack() as block:
             connection = block.enter_context(open_block())
@@ -69,8 +69,9 @@ class Database(Fence[Connection]):
             handle = self._new_session(connection, options)
             session = after_listeners.enter_context(getattr(handle, "sync_session", handle))
             block.enter_context(Binding.of(session.bind).owned_by(session))
-            with Reconnecting(session, block, open_block).installed() if self._policy.discards else nullcontext():
+            with Reconnecting(session, block, open_block).installed() if self._explicit_commits else nullcontext():
                 yield handle
+                Binding.of(session.bind).finish(session)
 
     def _is_engine(self, bind: object) -> bool:
         return getattr(bind, "sync_engine", bind) is self._engine
@@ -83,7 +84,7 @@ class Database(Fence[Connection]):
 
     @contextmanager
     def _joined(self, connection: Connection, block: Block) -> Iterator[Any]:
-        with Binding(connection, block, self._policy).joined():
+        with Binding(connection, block, self._explicit_commits).joined():
             yield connection
 
     @contextmanager
@@ -142,7 +143,7 @@ class AsyncDatabase(AsyncFence["AsyncConnection"]):
     """Is `Database` for an AsyncEngine with asyncpg or psycopg, and gives your code an AsyncConnection."""
 
     def __init__(
-        self, engine: "AsyncEngine", idle_timeout: float | None = None, *, explicit_commits: bool | None = None,
+        self, engine: "AsyncEngine", idle_timeout: float | None = None, *, explicit_commits: bool = True,
     ) -> None:
         if not hasattr(engine, "sync_engine"):
             raise TypeError("this engine is not from create_async_engine; use weir.sqlalchemy.Database")
@@ -159,7 +160,7 @@ class AsyncDatabase(AsyncFence["AsyncConnection"]):
 class _BridgedDatabase(Database):
     _waits = TaskWaits(greenlet_spawn)
 
-    def __init__(self, engine: "AsyncEngine", idle_timeout: float | None, explicit_commits: bool | None) -> None:
+    def __init__(self, engine: "AsyncEngine", idle_timeout: float | None, explicit_commits: bool) -> None:
         from sqlalchemy.ext import asyncio as extension
 
         super().__init__(engine.sync_engine, idle_timeout, explicit_commits=explicit_commits)

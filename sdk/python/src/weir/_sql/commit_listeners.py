@@ -11,13 +11,14 @@ from sqlalchemy import inspect
 from sqlalchemy.orm import Session
 from sqlalchemy.orm.attributes import set_committed_value
 
+from weir._lease import now
+from weir._log import log
+from weir._shard import ERRORS_CAUGHT, Shard, ownership_of
 from weir._sql import attribute_reads
 
 _QUEUES = (list, tuple, set, dict)
-LATE_LISTENERS = (
-    "a session has committed several times in one block, so its after_commit listeners may have seen a later state; "
-    "let one listener read plain values from session.info, or use db.session with explicit_commits=True"
-)
+LATE_LISTENERS = "has committed several times in one block, and its after_commit listeners may see a later state"
+LATE_LISTENERS_REMEDY = "use a new session for each commit, or let one listener read plain values from session.info"
 
 
 class _Attribute(NamedTuple):
@@ -30,9 +31,9 @@ class _Attribute(NamedTuple):
 
 
 class CommitListeners:
-    def __init__(self, session: Any, listeners: Any, warn: Callable[[], None]) -> None:
-        self._may_see_later_state = False
-        self._warn = warn
+    def __init__(self, session: Any, listeners: Any, shard: Shard) -> None:
+        self.may_see_later_state = False
+        self._shard = shard
         self._session = session
         self._listeners = listeners
         # As of the latest commit.
@@ -66,7 +67,7 @@ class CommitListeners:
         is_overwritten = any(values.get(key) is not earlier for key, earlier in self._values.items())
         has_new_listener = 0 < self._count < len(self._listeners)
         repeats_object = any(map(_ends_with_repeated_object, self._queues.values()))
-        self._may_see_later_state |= is_overwritten or has_new_listener or repeats_object
+        self.may_see_later_state |= is_overwritten or has_new_listener or repeats_object
         self._values = values
         self._count = len(self._listeners)
 
@@ -88,9 +89,18 @@ class CommitListeners:
                 set_committed_value(instance, name, values[name])
         for attribute in attributes:
             self._restore(attribute)
-        if self._may_see_later_state:
+        if self.may_see_later_state:
             self._warn()
         self._listeners(self._session)
+
+    def _warn(self) -> None:
+        """The report lasts as long as the shard runs here, because later work does not repair the messages."""
+        ownership = ownership_of(self._shard)
+        detail = f"a session {LATE_LISTENERS}; {LATE_LISTENERS_REMEDY}"
+        if CommitListeners not in ownership.attachments:
+            log.warning("%s", detail)
+        since = ownership.attachments.setdefault(CommitListeners, now())
+        ownership.set_stall(CommitListeners, ERRORS_CAUGHT, detail, since)
 
     def _restore(self, attribute: _Attribute) -> None:
         """A queue that grows by copying still holds the messages that the last commit's listeners have now taken.
@@ -100,7 +110,7 @@ class CommitListeners:
         """
         name, value, additions, follows_read = attribute
         if additions is not None and not vars(self._session).get(name):
-            self._may_see_later_state = True
+            self.may_see_later_state = True
             value = additions if follows_read else value
         vars(self._session)[name] = value
 

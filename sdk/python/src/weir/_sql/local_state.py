@@ -1,17 +1,16 @@
 """Notices state that a real commit would end, but that outlives a session's commit inside an atomic block.
 
 A loop that commits each row would otherwise write the next one as the last row's tenant, or copy a staging table twice.
-State that the connection has set outside any session is meant to last until its own commit.
+State that the connection has set outside any session is meant to last for the whole block.
 """
 
 import re
 from collections.abc import Mapping
+from typing import NoReturn
 
-from weir._sql.block import Block
+from weir._sql.block import Block, session_error
 from weir._sql.dialects import PostgreSQL
-from weir._sql.session_policy import SessionPolicy
-from weir._sql.syntax import may_have_effects
-from weir._sql.uncommitted import is_write
+from weir._sql.uncommitted import may_write
 
 SCHEMA_MAP = "schema_translate_map"
 _SET_LOCAL = r'(?:^|;|\*/|\n)[ \t]*set\s+local\s+"?(?=\w)'
@@ -26,9 +25,8 @@ _TEMPORARY_WRITES = """SELECT relname::text FROM pg_locks JOIN pg_class ON pg_cl
 
 
 class LocalState:
-    def __init__(self, block: Block, policy: SessionPolicy) -> None:
+    def __init__(self, block: Block) -> None:
         self._block = block
-        self._policy = policy
         self._is_postgresql = isinstance(block.link, PostgreSQL)
         self._has_committed = False
         self._leftover_settings: set[str] = set()
@@ -46,22 +44,16 @@ class LocalState:
         if self._is_postgresql and (names := _local_settings(sql, parameters)):
             settings = self._current_settings if in_session else self._outer_settings
             settings.update(names)
-        elif (self._has_committed or self._leftover_settings) and (is_write(sql) or may_have_effects(sql)):
+        elif (self._has_committed or self._leftover_settings) and may_write(sql):
             if self._is_postgresql and self._has_committed:
                 self._block.last_check = self._check_temporary_tables
             for name in self._leftover_settings - self._current_settings - self._outer_settings:
-                self._leftover_settings.remove(name)
-                self._policy.reject_leftover(self._block, f"the local setting {name}")
+                self._reject(f"the local setting {name}")
 
     def note_commit(self) -> None:
         self._has_committed = True
         self._leftover_settings |= {name for name in self._current_settings if not _HARMLESS.fullmatch(name)}
         self._outer_settings -= self._current_settings
-
-    def note_connection_commit(self) -> None:
-        self._current_settings |= self._outer_settings
-        self.note_commit()
-        self.note_end()
 
     def note_end(self) -> None:
         self._leftover_settings |= self._current_settings & {SCHEMA_MAP}  # no rollback undoes it
@@ -69,7 +61,13 @@ class LocalState:
 
     def _check_temporary_tables(self) -> None:
         for table, in self._block.link.query(_TEMPORARY_WRITES):
-            self._policy.reject_leftover(self._block, f"the temporary table {table}")
+            self._reject(f"the temporary table {table}")
+
+    def _reject(self, state: str) -> NoReturn:
+        self._block.fail(session_error(
+            f"has kept {state} after its commit(), which only sets a savepoint here",
+            "use db.session for real commits, or pass explicit_commits=False to the database if it is meant to last",
+        ))
 
 
 def _local_settings(sql: str, parameters: object) -> list[str]:
