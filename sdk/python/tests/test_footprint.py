@@ -14,6 +14,10 @@ MANUAL = Path(__file__).parents[3] / "docs/reference/python.md"
 # What stays replaced in the whole process. The manual also lists what a block changes on its own connection.
 REPLACED = {
     "concurrent.futures.thread.ThreadPoolExecutor.submit": "ThreadPoolExecutor.submit",
+    "django.db.backends.utils.CursorWrapper._execute_with_wrappers": "_execute_with_wrappers",
+    "django.db.backends.utils.CursorWrapper.callproc": "callproc",
+    "django.db.backends.utils.CursorWrapper.__getattr__": "__getattr__",
+    "django.db.backends.utils.CursorDebugWrapper.debug_sql": "debug_sql",
     "sqlalchemy.orm.session.Session._close_impl": "Session._close_impl",
     "sqlalchemy.orm.session.Session.__exit__": "Session.__exit__",
     "sqlalchemy.ext.asyncio.session.AsyncSession.__aexit__": "AsyncSession.__aexit__",
@@ -29,6 +33,7 @@ from sqlalchemy.ext.asyncio import create_async_engine
 django.conf.settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": "django"}})
 django.setup()
 import weir, weir.django, weir.sql, weir.sqlalchemy
+weir.django.reject_unfenced_writes()
 
 def transact(shard):
     with weir.django.atomic(shard):

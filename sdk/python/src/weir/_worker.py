@@ -37,12 +37,23 @@ _running: "set[Worker]" = set()
 _hung: list[str] = []
 # By group, the workers that an error has ended, until the application stops or replaces them.
 _failed: "dict[str, Worker]" = {}
+# Integrations add functions that raise if no worker may run. The lock orders each addition and each start.
+_requirements: list[Callable[[], None]] = []
+_starting = threading.Lock()
 os.register_at_fork(after_in_child=_running.clear)
 os.register_at_fork(after_in_child=_failed.clear)
 
 
 def running_workers() -> "list[Worker]":
     return sorted(_running.copy(), key=lambda worker: worker.node)
+
+
+def require_of_workers(requirement: Callable[[], None]) -> None:
+    """Calls `requirement` before each worker starts, and at once if one is running."""
+    with _starting:
+        if _running:
+            requirement()
+        _requirements.append(requirement)
 
 
 def has_failed_worker() -> bool:
@@ -141,10 +152,13 @@ class Worker:
             if self._loop is None:
                 raise RuntimeError("coroutine functions need a running event loop; use async with, or weir.run")
             self._handlers.caller = Caller(self._loop, self._waker.wake)
-        require_grpc()
-        log.start()
-        self.ended.set_running_or_notify_cancel()
-        _running.add(self)
+        with _starting:
+            for requirement in _requirements:
+                requirement()
+            require_grpc()
+            log.start()
+            self.ended.set_running_or_notify_cancel()
+            _running.add(self)
         _failed.pop(self.group, None)
         # Exit functions run in reverse order, so the handlers stop before anything that was set up for them is closed.
         atexit.unregister(_hand_over_at_exit)
