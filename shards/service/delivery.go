@@ -25,6 +25,8 @@ func (u *undelivered) Error() string { return u.cause.Error() }
 // outgoingRequest is a request on its way to the owner of its key.
 type outgoingRequest struct {
 	key string
+	// usesTLS says whether the caller has used TLS, or has asked a [Client] for it.
+	usesTLS bool
 	// size returns the memory that it takes while it is held.
 	size func() int
 	// local, which may be nil, executes it here, or returns false. remote is repeated only after an *undelivered error.
@@ -136,7 +138,14 @@ func (f *forwarder) attempt(ctx context.Context, out outgoingRequest) (shards.Ro
 	case owner.Address == f.self && (owner.Token == 0 || owner.Node == f.meter.Node()):
 		return route, &undelivered{fmt.Errorf("this worker has stopped shard %s, and the cluster has not told it of the next owner", owner.Shard)}
 	}
-	to := destination{Owner: owner, key: out.key, ticket: newTicket(f.router.Cluster(), f.group, owner.Shard, out.key, n)}
+	if err := f.checkTLS(out.usesTLS); err != nil {
+		return route, err
+	}
+	from := direct
+	if f.self != "" {
+		from = forwardedWith(out.usesTLS)
+	}
+	to := destination{Owner: owner, key: out.key, ticket: newTicket(f.router.Cluster(), f.group, owner.Shard, out.key, n, from)}
 	err = out.remote(to) // even to this worker's own address, which may in fact be the owner's
 	failed, again := errors.AsType[*undelivered](err)
 	if again && owner.Address == f.self {

@@ -50,9 +50,9 @@ func (d *dispatch) serveRouted(ctx context.Context, key string, t ticket, execut
 }
 
 // serveOrSend executes a request from a client here, or has the forwarder deliver it.
-func (d *dispatch) serveOrSend(ctx context.Context, key string, size func() int, execute execution, remote func(destination) error) error {
-	local := func() bool { return d.serve(ctx, key, ticket{nesting: nestingOf(ctx)}, execute) }
-	return d.forwarder.deliver(ctx, outgoingRequest{key: key, size: size, local: local, remote: remote})
+func (d *dispatch) serveOrSend(ctx context.Context, out outgoingRequest, execute execution) error {
+	out.local = func() bool { return d.serve(ctx, out.key, ticket{nesting: nestingOf(ctx)}, execute) }
+	return d.forwarder.deliver(ctx, out)
 }
 
 // serve calls execute if this worker owns the key as the ticket says, and otherwise returns false.

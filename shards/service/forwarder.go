@@ -26,8 +26,11 @@ var (
 
 // Options configure how requests are held and sent to their owners. The zero value has the defaults.
 type Options struct {
-	// PeerTLS is the client's side of TLS between workers. Without it, requests are sent in plaintext.
+	// PeerTLS is the client's side of TLS between workers. Without it, requests are sent in plaintext, and one that has
+	// arrived over TLS is not forwarded.
 	PeerTLS *tls.Config
+	// PlaintextPeers allows such a request to be sent in plaintext, as inside a service mesh that encrypts it.
+	PlaintextPeers bool
 	// DialPeer opens connections to workers, instead of TCP.
 	DialPeer func(ctx context.Context, address string) (net.Conn, error)
 	// MaxHold is how long a request waits for an owner, unless its own deadline is earlier. The default is the lease plus 5 s.

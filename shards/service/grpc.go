@@ -28,9 +28,13 @@ type KeyOfCall func(ctx context.Context, method string, request any) (key string
 
 // UnaryServerInterceptor has the owner of each call's key execute it. There, [Service.Owned] returns the shard. A call that it fails has
 // the code Unavailable if it is safe to repeat, and Unknown if it may have been executed. Messages must be protocol buffers.
+// The peer of a forwarded call has an empty address, and no certificates.
 func (s *Service[T]) UnaryServerInterceptor(keyOf KeyOfCall) grpc.UnaryServerInterceptor {
 	return func(ctx context.Context, message any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (reply any, err error) {
 		t, routed := parseTicket(metadata.ValueFromIncomingContext(ctx, routedKey))
+		if routed {
+			ctx = t.origin.hideInCall(ctx)
+		}
 		confirm := func(v verdict) {
 			_ = grpc.SetTrailer(ctx, metadata.Pairs(receiptKey, t.receipt(v))) // it fails only if the caller has gone
 		}
@@ -56,11 +60,12 @@ func (s *Service[T]) UnaryServerInterceptor(keyOf KeyOfCall) grpc.UnaryServerInt
 			}
 			return reply, err
 		}
-		failure := s.dispatch.serveOrSend(ctx, key, sizeOf(message), execute, func(to destination) error {
+		relay := func(to destination) error {
 			reply = newMessage(info.FullMethod, protoreflect.MethodDescriptor.Output)
 			return s.forwarder.relayCall(metadata.NewOutgoingContext(ctx, incoming), to, info.FullMethod, message, reply)
-		})
-		if failure != nil {
+		}
+		out := outgoingRequest{key: key, usesTLS: callUsesTLS(ctx), size: sizeOf(message), remote: relay}
+		if failure := s.dispatch.serveOrSend(ctx, out, execute); failure != nil {
 			return nil, withCode(failure)
 		}
 		return reply, err

@@ -19,8 +19,11 @@ type KeyOfStream func(ctx context.Context, method string, first func() any) (key
 // its shard has begun to stop ends with the code Aborted.
 func (s *Service[T]) StreamServerInterceptor(keyOf KeyOfStream) grpc.StreamServerInterceptor {
 	return func(server any, ss grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) (err error) {
-		in := &inbox{ServerStream: ss, method: info.FullMethod, limit: int(s.forwarder.MaxBody)}
 		t, routed := parseTicket(metadata.ValueFromIncomingContext(ss.Context(), routedKey))
+		if routed {
+			ss = routedStream{ServerStream: ss, ctx: t.origin.hideInCall(ss.Context())}
+		}
+		in := &inbox{ServerStream: ss, method: info.FullMethod, limit: int(s.forwarder.MaxBody)}
 		confirm := func() { // in the header, because the sender must not pass on a message before it has the receipt
 			if t.group == s.forwarder.group {
 				_ = ss.SetHeader(metadata.Pairs(receiptKey, t.receipt(served))) // it fails only if the caller has gone
@@ -47,12 +50,22 @@ func (s *Service[T]) StreamServerInterceptor(keyOf KeyOfStream) grpc.StreamServe
 		relay := func(to destination) error {
 			return s.forwarder.relayStream(metadata.NewOutgoingContext(ctx, incoming), to, in)
 		}
-		if failure := s.dispatch.serveOrSend(ctx, key, func() int { return in.size }, execute, relay); failure != nil {
+		out := outgoingRequest{key: key, usesTLS: callUsesTLS(ctx), size: func() int { return in.size }, remote: relay}
+		if failure := s.dispatch.serveOrSend(ctx, out, execute); failure != nil {
 			return withCode(failure)
 		}
 		return err
 	}
 }
+
+// routedStream replaces the context of a stream.
+type routedStream struct {
+	grpc.ServerStream
+
+	ctx context.Context //nolint:containedctx // that is how gRPC passes it
+}
+
+func (s routedStream) Context() context.Context { return s.ctx }
 
 // executeStream runs the handler on a goroutine of its own. Only returning from the interceptor interrupts a blocked Recv or Send.
 func executeStream(r *request, handler func() error) error {

@@ -26,10 +26,13 @@ const (
 // body, and must return the same result on every worker.
 //
 // A forwarded request enters the owner's server with the URI that the client has sent, and passes all outer middleware again. If that
-// middleware changes more than the URL, see [Service.KeepRequests].
+// middleware changes more than the URL, see [Service.KeepRequests]. For key and next, it has no RemoteAddr, and no certificates in TLS.
 func (s *Service[T]) HTTP(key func(*http.Request) string, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		t, routed := parseTicket(receivedHeader(r)[routedHeader])
+		if routed {
+			r = t.origin.hideInRequest(r)
+		}
 		// The body is read first, so that a slow sender cannot delay a move.
 		body, err := s.forwarder.readBody(r)
 		if err != nil {
@@ -48,14 +51,15 @@ func (s *Service[T]) HTTP(key func(*http.Request) string, next http.Handler) htt
 			return
 		}
 		relay := func(to destination) error { return s.forwarder.relay(w, r, body, to) }
-		if err := s.dispatch.serveOrSend(r.Context(), k, body.size, execute, relay); err != nil {
+		out := outgoingRequest{key: k, usesTLS: r.TLS != nil, size: body.size, remote: relay}
+		if err := s.dispatch.serveOrSend(r.Context(), out, execute); err != nil {
 			writeFailure(w, err)
 		}
 	})
 }
 
-// Transport returns a transport that sends each request to the owner of its key, whatever the host and the scheme of its URL. Its errors
-// match [ErrNotExecuted] or [ErrOutcomeUnknown].
+// Transport returns a transport that sends each request to the owner of its key, whatever the host of its URL. The scheme https needs
+// Options.PeerTLS. Its errors match [ErrNotExecuted] or [ErrOutcomeUnknown].
 func (c *Client) Transport(key func(*http.Request) string) http.RoundTripper {
 	return roundTripper(func(r *http.Request) (response *http.Response, _ error) {
 		body, err := c.forwarder.readBody(r)
@@ -78,7 +82,8 @@ func (c *Client) Transport(key func(*http.Request) string) http.RoundTripper {
 			response.Body = supervisedBody(ctx, response.Body, attempt)
 			return nil
 		}
-		err = c.forwarder.deliver(r.Context(), outgoingRequest{key: key(withBody(r.Context(), r, body.forKey())), size: body.size, remote: send})
+		k := key(withBody(r.Context(), r, body.forKey()))
+		err = c.forwarder.deliver(r.Context(), outgoingRequest{key: k, usesTLS: r.URL.Scheme == "https", size: body.size, remote: send})
 		if err != nil {
 			closeBody()
 		}
@@ -122,7 +127,7 @@ func writeFailure(w http.ResponseWriter, err error) {
 		outcome, status = "unknown", http.StatusBadGateway
 	case tooLarge:
 		status = http.StatusRequestEntityTooLarge
-	case errors.Is(err, errOtherKey), errors.Is(err, errBodyConsumed):
+	case errors.Is(err, errOtherKey), errors.Is(err, errBodyConsumed), errors.Is(err, errNoPeerTLS):
 		status = http.StatusInternalServerError
 	case errors.Is(err, errBody):
 		status = http.StatusBadRequest

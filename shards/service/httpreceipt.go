@@ -18,7 +18,7 @@ func withReceipt(w http.ResponseWriter, r *http.Request, t ticket, v verdict) ht
 	if r.Header.Get("Upgrade") == "" {
 		return w
 	}
-	return &upgradeWriter{ResponseWriter: w, receipt: t.receipt(v)}
+	return &upgradeWriter{ResponseWriter: w, receipt: t.receipt(v), origin: t.origin}
 }
 
 // upgradeWriter keeps the receipt in the response of a handler that hijacks the connection. Many WebSocket libraries then write the
@@ -27,6 +27,7 @@ type upgradeWriter struct {
 	http.ResponseWriter
 
 	receipt     string
+	origin      origin
 	wroteHeader bool
 }
 
@@ -48,8 +49,14 @@ func (w *upgradeWriter) WriteHeaderNow() {
 
 func (w *upgradeWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	conn, buffers, err := http.NewResponseController(w.ResponseWriter).Hijack()
-	if err != nil || w.wroteHeader {
-		return conn, buffers, err
+	if err != nil {
+		return nil, nil, err
+	}
+	if w.origin != direct {
+		conn = forwardedConn{conn}
+	}
+	if w.wroteHeader {
+		return conn, buffers, nil
 	}
 	conn = &upgradedConn{Conn: conn, pending: []byte(receiptHeader + ": " + w.receipt + "\r\n")}
 	return conn, bufio.NewReadWriter(buffers.Reader, bufio.NewWriter(conn)), nil

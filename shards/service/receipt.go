@@ -29,17 +29,15 @@ type ticket struct {
 	// key is a digest, because keys can be long or confidential.
 	key     string
 	nesting nesting
+	origin  origin
 	// text is the encoded ticket. It includes a random id, so that a cached response cannot pass for that of another attempt.
 	text string
 }
 
-func newTicket(cluster, group, shard, key string, n nesting) ticket {
-	t := ticket{group: group, shard: shard, cluster: cluster, key: digest(key), nesting: n}
+func newTicket(cluster, group, shard, key string, n nesting, from origin) ticket {
+	t := ticket{group: group, shard: shard, cluster: cluster, key: digest(key), nesting: n, origin: from}
 	id := strconv.FormatUint(rand.Uint64(), 36) //nolint:gosec // it is no secret
-	t.text = id + "/" + group + "/" + url.QueryEscape(t.shard) + "/" + t.key + "/" + url.QueryEscape(t.cluster)
-	if n != outermost {
-		t.text += "/" + string(n)
-	}
+	t.text = id + "/" + group + "/" + url.QueryEscape(t.shard) + "/" + t.key + "/" + url.QueryEscape(t.cluster) + "/" + string(n) + "/" + string(from)
 	return t
 }
 
@@ -65,6 +63,9 @@ func parseTicket(values []string) (t ticket, routed bool) {
 		t.key, t.text = parts[3], text
 		if len(parts) > 5 {
 			t.nesting = nesting(parts[5])
+		}
+		if len(parts) > 6 {
+			t.origin = origin(parts[6])
 		}
 	}
 	return t, true

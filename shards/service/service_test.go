@@ -60,6 +60,7 @@ type world struct {
 	configure func(*service.Config[string])
 	handler   func(*member, http.ResponseWriter, *http.Request)
 	stream    func(*member, grpc.ServerStream) error
+	check     func(context.Context) // replaces the usual unary method
 	// undeclared makes workers register as those of release 0.4.0 do, and as all do below feature level 6.
 	undeclared bool
 
@@ -253,6 +254,10 @@ func (m *member) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (m *member) Check(ctx context.Context, r *healthpb.HealthCheckRequest) (*healthpb.HealthCheckResponse, error) {
+	if m.w.check != nil {
+		m.w.check(ctx)
+		return &healthpb.HealthCheckResponse{}, nil
+	}
 	id := metadata.ValueFromIncomingContext(ctx, "id")[0]
 	m.execute(ctx, r.GetService(), id)
 	return &healthpb.HealthCheckResponse{Status: healthpb.HealthCheckResponse_SERVING}, grpc.SetHeader(ctx, metadata.Pairs("id", id))
@@ -268,10 +273,7 @@ func (w *world) via(m *member) caller {
 	if m != nil {
 		address = m.address
 	} else {
-		var err error
-		client, err = service.NewClient(w.Config(shards.Config{Group: "g", Process: new(shards.Process)}), w.options)
-		require.NoError(w.t, err)
-		w.t.Cleanup(client.Close)
+		client = w.client()
 	}
 	if w.grpc {
 		return w.grpcCaller(address, client)

@@ -565,6 +565,10 @@ var catalog = []section{
 			"Retry it only if it is idempotent.",
 		},
 		{"SHARD_STOPPING", "A [stream](shards/services.md#streams) or call has ended, because its shard or its worker is stopping.", "Connect again."},
+		{
+			"PEER_TLS_REQUIRED", "A request uses TLS, and would reach its owner in plaintext.",
+			"Set `PeerTLS` in the [service's options](shards/services.md#when-a-request-fails).",
+		},
 		{"NO_LEASE", "The worker is in [failsafe mode](shards/failsafe.md), so `Check` fails.", "Postpone side effects that no token fences."},
 		{"HANDLER_HUNG", "A handler did not return within the stop grace.", "Make it honor its context, or raise `StopGrace`."},
 		{
