@@ -93,7 +93,7 @@ func (p *Process) handOverAndExit(cause error) {
 			m.shutDown()
 		}
 		for _, m := range members {
-			<-m.Node.Left() // bounded by the stop grace and the timeout of the goodbye
+			<-m.Node.Left() // bounded by the stop grace and the timeout of the goodbye, unless a shard is saving
 		}
 		if p.Exit != nil {
 			p.Exit(cause)

@@ -18,7 +18,7 @@ import (
 func main() {
 	ctx, _ := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	app, address := openChat(), os.Getenv("ADDRESS")
-	app.rooms = &service.Keyed[*room]{Load: app.load, Serial: true}
+	app.rooms = &service.Keyed[*room]{Load: app.load}
 	svc, err := service.New(service.Config[struct{}]{Worker: shards.Config{Group: "chat", Count: 32, Resizable: true, Address: address}})
 	if err != nil {
 		log.Fatal(err)

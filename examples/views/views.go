@@ -28,19 +28,12 @@ func pageName(r *http.Request) string { return r.URL.EscapedPath() }
 
 func newViews(db *sql.DB) *views {
 	v := &views{db: db}
-	v.pages = &service.Keyed[*page]{Load: v.load, Evict: v.save, Serial: true}
+	v.pages = &service.Keyed[*page]{Load: v.load, Evict: v.save}
 	return v
 }
 
 func (v *views) config(worker shards.Config) service.Config[struct{}] {
-	return service.Config[struct{}]{Worker: worker, Load: v.checkDatabase, CatchUp: service.NoCatchUp[struct{}], Background: v.saveRegularly}
-}
-
-// checkDatabase runs on the next worker before a shard moves there. Its error cancels the move, which during an outage would lose the views
-// that the owner cannot save.
-func (v *views) checkDatabase(ctx context.Context, _ shards.Assignment) (struct{}, error) {
-	_, err := v.db.ExecContext(ctx, "SELECT FROM views LIMIT 0")
-	return struct{}{}, err
+	return service.Config[struct{}]{Worker: worker, Background: v.saveRegularly}
 }
 
 func (v *views) load(ctx context.Context, s *shards.Shard, name string) (*page, error) {
@@ -67,8 +60,8 @@ func (v *views) save(ctx context.Context, s *shards.Shard, name string, p *page)
 	return err
 }
 
-// saveRegularly returns no error of the database. That would restart the shard, which loses the views if the database is still down.
-// Save reports the failure, and keeps the page for the next round.
+// saveRegularly returns no error of the database, because that would stop the shard, which can go on serving from memory. Save reports the
+// failure, and keeps the page for the next round.
 func (v *views) saveRegularly(ctx context.Context, _ *service.Owned[struct{}]) error {
 	for {
 		select {

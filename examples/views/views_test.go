@@ -87,7 +87,7 @@ func TestMoveDuringAnOutageLosesNoViews(t *testing.T) {
 	require.NoError(t, err)
 	viewAll("2")
 	cluster.BeginMove("0", next)
-	time.Sleep(2 * grace) // an owner that had been told to stop would have given up by now
+	time.Sleep(2 * grace) // the stop grace does not limit saving
 	_, err = db.Exec("ALTER TABLE unavailable RENAME TO views")
 	require.NoError(t, err)
 	require.Eventually(t, func() bool { return stored(db) == 2*pages }, process.WaitLimit, 100*time.Millisecond)

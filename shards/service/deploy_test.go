@@ -52,7 +52,7 @@ func TestADestinationThatShutsDownTakesAShardThatIsAlreadyStopping(t *testing.T)
 	inWorldOf(t, "http", 1, func(t *testing.T, w *world) {
 		stopping := make(chan struct{}, 8)
 		w.configure = func(c *service.Config[string]) {
-			c.Flush = func(ctx context.Context, _ *service.Owned[string]) error {
+			c.Save = func(ctx context.Context, _ *service.Owned[string]) error {
 				stopping <- struct{}{}
 				return sleep(ctx, time.Second)
 			}

@@ -3,6 +3,7 @@ package service
 import (
 	"cmp"
 	"context"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -12,7 +13,7 @@ import (
 )
 
 const (
-	// evictAtOnce lets a shard that stops save the default MaxKeys in the default grace, if each takes 50 ms and the store keeps up.
+	// evictAtOnce lets a shard that stops save the default MaxKeys in 4 s, if each takes 50 ms and the store keeps up.
 	evictAtOnce = 128
 	// evictRetry paces the evictions while the store fails.
 	evictRetry = time.Second
@@ -133,7 +134,17 @@ func (t *keyTable[V]) report(err error) {
 	}
 }
 
-func (t *keyTable[V]) countUnsaved() int { return len(t.awaitingEviction()) }
+func (t *keyTable[V]) countKeys() int { return len(t.awaitingEviction()) }
+
+func (t *keyTable[V]) hasFreeKey() bool {
+	for _, e := range t.awaitingEviction() {
+		if e.turns.TryAcquire(exclusive) {
+			e.turns.Release(exclusive)
+			return true
+		}
+	}
+	return false
+}
 
 // awaitingEviction includes the entries that have been saved, because Evict may also release resources.
 func (t *keyTable[V]) awaitingEviction() []*keyEntry[V] {
@@ -143,16 +154,19 @@ func (t *keyTable[V]) awaitingEviction() []*keyEntry[V] {
 	return t.loadedEntries()
 }
 
-func (t *keyTable[V]) evictUnsaved(ctx context.Context) error {
+func (t *keyTable[V]) evictFree(ctx context.Context) (int, error) {
+	var tried atomic.Int64
 	var group errgroup.Group
 	group.SetLimit(evictAtOnce)
 	for _, e := range t.awaitingEviction() {
 		group.Go(func() error {
-			if err := e.turns.Acquire(ctx, exclusive); err != nil {
-				return err
+			if ctx.Err() != nil || !e.turns.TryAcquire(exclusive) {
+				return nil
 			}
+			tried.Add(1)
 			return t.evict(ctx, e)
 		})
 	}
-	return group.Wait()
+	err := group.Wait()
+	return int(tried.Load()), err
 }

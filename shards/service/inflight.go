@@ -82,6 +82,13 @@ func (f *inFlight) drain() <-chan struct{} {
 	return f.drained
 }
 
+// reopen undoes a drain that has ended.
+func (f *inFlight) reopen() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.drained = nil
+}
+
 func (f *inFlight) isDrained() bool { return f.drained != nil && f.early+f.late == 0 }
 
 // idle reports whether no request is expected to finish.

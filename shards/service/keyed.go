@@ -10,6 +10,7 @@ import (
 
 	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/internal/sqlfence"
+	"github.com/weir-project/weir/shards/internal/worker"
 )
 
 // ErrReload can be wrapped in the error of a [Keyed.Do] to say that the key's state may differ from the store.
@@ -17,21 +18,27 @@ var ErrReload = errors.New("the state has to be loaded again")
 
 var errNoShard = errors.New("keyed state needs a Load function, and the context of a request that has passed the service's middleware")
 
+// errNoEvict fails the calls that would change a key, and not those that save it, so that nothing acknowledged is lost.
+var errNoEvict = errors.New("EVICT_REQUIRED: the service saves its keys later, but its Keyed has no Evict, so a move would lose them; " +
+	"set Evict to the function that is passed to Save")
+
 func isInDoubt(err error) bool {
 	return errors.Is(err, ErrReload) || errors.Is(err, sqlfence.ErrCommitUnknown)
 }
 
 // Keyed holds a state for each key. The state is loaded on first use, when this worker owns the key, and is dropped with its shard, so it
 // needs no CatchUp. The fields must not change after the first use. The methods are safe for concurrent use, and need the context of a
-// request, of Config.Background or of Config.Flush.
+// request, of Config.Background or of Config.Save.
 type Keyed[V any] struct {
-	// Load returns a key's state, usually a pointer. Read in a fenced transaction, so that no previous owner can commit after it.
+	// Load returns a key's state, usually a pointer. If requests write with package shardsql, Load must read with it, so that no previous
+	// owner can commit after the read. Their transactions are refused otherwise.
 	Load func(ctx context.Context, s *shards.Shard, key string) (V, error)
 	// Evict, if set, is called before a state is dropped for MaxIdle or MaxKeys, and in a planned stop. A call that fails, or exceeds
-	// Options.MaxHold, is repeated, so it has to be idempotent.
+	// Options.MaxHold, is repeated, so it has to be idempotent. A stop waits until it has succeeded for every key.
 	Evict func(ctx context.Context, s *shards.Shard, key string, state V) error
-	// Serial makes the calls of Do for one key take turns, in the order of their arrival.
-	Serial bool
+	// Concurrent lets the calls of Do for one key run at the same time, so the state needs a lock of its own. By default they take turns, in
+	// the order of their arrival.
+	Concurrent bool
 	// MaxIdle is how long an unused state is kept. The default is 5 minutes.
 	MaxIdle time.Duration
 	// MaxKeys is the number of states in one shard beyond which unused ones are evicted, the oldest first. The default is 10,000.
@@ -45,7 +52,13 @@ const exclusive = math.MaxInt32
 // fail instead of hanging; the error then matches [ErrNotExecuted]. The state is loaded again, without Evict, after a panic and after an
 // error that matches [ErrReload] or shardsql.ErrCommitUnknown.
 func (k *Keyed[V]) Do(ctx context.Context, key string, f func(ctx context.Context, state V) error) error {
-	return k.use(ctx, key, func(ctx context.Context, _ *keyTable[V], e *keyEntry[V]) error {
+	return k.use(ctx, key, func(ctx context.Context, table *keyTable[V], e *keyEntry[V]) error {
+		if k.Evict == nil && table.writesBehind.Load() {
+			return fmt.Errorf("%w: %w", ErrNotExecuted, errNoEvict)
+		}
+		if e.refusal != nil && hasCaller(ctx) {
+			ctx = context.WithValue(ctx, worker.RefusalKey{}, e.refusal)
+		}
 		e.unsaved.Store(true)
 		return f(ctx, e.state)
 	})
@@ -53,12 +66,16 @@ func (k *Keyed[V]) Do(ctx context.Context, key string, f func(ctx context.Contex
 
 // Unsaved lists the keys of the context's shard that have had a call of [Keyed.Do] since they were loaded or last saved with
 // [Keyed.Save], in no fixed order. It cannot know whether such a call has changed anything. It panics for a context without a shard.
+//
+// Keys that are saved later need Evict too. Without it, Do fails once Unsaved has been called.
 func (k *Keyed[V]) Unsaved(ctx context.Context) (keys []string) {
 	r := requestOf(ctx)
 	if r == nil {
 		panic(errNoShard)
 	}
-	for _, e := range k.tableOf(r.ownership).loadedEntries() {
+	table := k.tableOf(r.ownership)
+	table.writesBehind.Store(true)
+	for _, e := range table.loadedEntries() {
 		if e.unsaved.Load() {
 			keys = append(keys, e.key)
 		}
@@ -79,7 +96,7 @@ func (k *Keyed[V]) Save(ctx context.Context, key string, f func(ctx context.Cont
 	return r.ownership.do(ctx, func(ctx context.Context) error { return k.tableOf(r.ownership).saveKey(ctx, key, f) })
 }
 
-// Watch returns the key's state for a stream or a [LongPoll], and keeps it in memory until ctx ends. It takes no turn, so with Serial, use the state only
+// Watch returns the key's state for a stream or a [LongPoll], and keeps it in memory until ctx ends. It keeps no turn, so use the state only
 // within Do. The returned context also ends when the state is obsolete, because it is loaded again or its shard begins to stop.
 func (k *Keyed[V]) Watch(ctx context.Context, key string) (current context.Context, state V, err error) {
 	err = k.use(ctx, key, func(_ context.Context, table *keyTable[V], e *keyEntry[V]) error {
@@ -117,7 +134,7 @@ func (k *Keyed[V]) use(ctx context.Context, key string, f func(context.Context, 
 			return err
 		}
 		defer e.turns.Release(weight)
-		if k.Serial {
+		if !k.Concurrent {
 			defer r.ownership.watchTurn()()
 		}
 		err = ErrReload // unless f returns
@@ -140,7 +157,7 @@ func (k *Keyed[V]) tableOf(o *ownership) *keyTable[V] {
 	}
 	table, _ := value.(*keyTable[V])
 	if !found {
-		o.saves.CompareAndSwap(false, k.Evict != nil)
+		o.evicts.CompareAndSwap(false, k.Evict != nil)
 		o.background(table.sweep)
 	}
 	return table

@@ -30,7 +30,7 @@ type counters struct {
 
 func (w *world) counters() *counters {
 	c := &counters{}
-	c.Serial, c.MaxKeys, c.MaxIdle = true, 3, time.Minute
+	c.MaxKeys, c.MaxIdle = 3, time.Minute
 	c.Load = func(ctx context.Context, _ *shards.Shard, key string) (*int, error) {
 		value, _ := c.stored.LoadOrStore(key, 0)
 		c.inMemory.Add(1)
@@ -110,7 +110,7 @@ func TestAWatchKeepsItsStateUntilThatIsInDoubt(t *testing.T) {
 func TestConcurrentCallsShareOneLoadAndOnlyOwnKeysAreServed(t *testing.T) {
 	inWorldOf(t, "http", 2, func(t *testing.T, w *world) {
 		c := w.counters()
-		c.Serial = false
+		c.Concurrent = true
 		w.handler = func(_ *member, _ http.ResponseWriter, r *http.Request) {
 			work := func(ctx context.Context, _ *int) error { return sleep(ctx, time.Second) }
 			assert.NoError(t, c.Do(r.Context(), keyIn(0, 2), work)) //nolint:testifylint // this is not the test's goroutine
@@ -128,11 +128,14 @@ func TestConcurrentCallsShareOneLoadAndOnlyOwnKeysAreServed(t *testing.T) {
 	})
 }
 
-func TestWithoutCatchUpASuccessorLoadsAfterTheFlush(t *testing.T) {
+func TestASuccessorCatchesUpAfterTheSave(t *testing.T) {
 	inWorldOf(t, "http", 1, func(t *testing.T, w *world) {
 		events := make(chan string, 20)
 		w.configure = func(c *service.Config[string]) {
-			c.CatchUp = nil
+			c.CatchUp = func(context.Context, *shards.Shard, string) error {
+				events <- "catch up"
+				return nil
+			}
 			c.Load = func(context.Context, shards.Assignment) (string, error) {
 				events <- "load"
 				return "0/1", nil
@@ -143,9 +146,9 @@ func TestWithoutCatchUpASuccessorLoadsAfterTheFlush(t *testing.T) {
 				events <- "background"
 				return ctx.Err()
 			}
-			c.Flush = func(ctx context.Context, o *service.Owned[string]) error {
+			c.Save = func(ctx context.Context, o *service.Owned[string]) error {
 				assert.NoError(t, errors.Join(sleep(ctx, time.Second), o.Check()))
-				events <- "flush"
+				events <- "save"
 				return nil
 			}
 		}
@@ -154,38 +157,23 @@ func TestWithoutCatchUpASuccessorLoadsAfterTheFlush(t *testing.T) {
 		require.Empty(t, w.concerns(), "background work is no request that hangs")
 		w.Move("0", b.Worker)
 		w.via(b)(t.Context(), "k", "fail")
-		for _, want := range []string{"load", "load", "background", "flush", "load", "background", "load"} {
+		for _, want := range []string{"load", "catch up", "load", "background", "save", "catch up", "background", "load", "catch up"} {
 			require.Equal(t, want, <-events)
 		}
 	})
 }
 
-func TestAStopSavesTheKeysOrSaysThatItCouldNot(t *testing.T) {
-	for name, c := range map[string]struct {
-		outage   time.Duration
-		hang     bool
-		concerns []string
-	}{
-		"a short outage":  {outage: warmUp + 2*time.Second},
-		"a hung request":  {hang: true},
-		"a longer outage": {outage: time.Hour, concerns: []string{"FLUSH_FAILED"}},
-	} {
-		inWorldOf(t, "http", 1, func(t *testing.T, w *world) {
-			counters := w.counters()
-			a, b := w.pair()
-			w.text(a, "key=k", nil)
-			counters.broken.Store(true)
-			defer time.AfterFunc(c.outage, func() { counters.broken.Store(false) }).Stop()
-			if c.hang {
-				w.handler = nil
-				w.async(w.via(a), "hang")
-			}
-			w.Move("0", b.Worker)
-			stored, _ := counters.stored.Load("k")
-			require.Equal(t, 1-len(c.concerns), stored, name)
-			require.Equal(t, c.concerns, w.concerns(), name)
-		})
-	}
+func TestTheCallsOfOneKeyTakeTurnsByDefault(t *testing.T) {
+	inWorldOf(t, "http", 1, func(t *testing.T, w *world) {
+		w.counters()
+		a := w.start("a")
+		var calls sync.WaitGroup
+		for range 50 {
+			calls.Go(func() { w.text(a, "key=k", nil) })
+		}
+		calls.Wait()
+		require.Equal(t, "200 51", w.text(a, "key=k", nil))
+	})
 }
 
 func TestFailingEvictionsAreReportedAndABackgroundErrorLosesNothing(t *testing.T) {
@@ -281,7 +269,7 @@ func TestAShutdownHandsOverShardsAsFastAsTheySave(t *testing.T) {
 		connection := make(chan struct{}, 1)
 		var saved atomic.Int64
 		w.configure = func(c *service.Config[string]) {
-			c.Flush = func(ctx context.Context, _ *service.Owned[string]) error {
+			c.Save = func(ctx context.Context, _ *service.Owned[string]) error {
 				connection <- struct{}{}
 				defer func() { <-connection }()
 				err := sleep(ctx, 3*time.Second)
@@ -374,18 +362,5 @@ func TestAStopSavesWhatEvictHasChangedInAnotherKeyed(t *testing.T) {
 		w.Move("0", b.Worker)
 		stored, _ := first.stored.Load("k")
 		require.Equal(t, 1, stored)
-	})
-}
-
-func TestTheLastWorkerReportsEachFailedFlushBeforeItsGoodbye(t *testing.T) {
-	inWorldOf(t, "http", 3, func(t *testing.T, w *world) {
-		w.configure = func(c *service.Config[string]) {
-			c.Flush = func(context.Context, *service.Owned[string]) error { return errors.New("the store is down") }
-		}
-		a := w.start("a")
-		require.Equal(t, 3, w.shardsOf(a))
-		require.NoError(t, a.Stop())
-		require.Contains(t, w.concerns(), "FLUSH_FAILED")
-		require.Contains(t, fmt.Sprint(w.group().GetConcerns()), "in at least 3 stops")
 	})
 }

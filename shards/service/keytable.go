@@ -19,6 +19,8 @@ type keyTable[V any] struct {
 
 	ownership *ownership
 	crowded   chan struct{} // signalled when there are more than MaxKeys entries
+	// writesBehind is set once the application has looked for keys to save.
+	writesBehind atomic.Bool
 
 	mu      sync.Mutex
 	entries map[string]*keyEntry[V]
@@ -36,6 +38,7 @@ type keyEntry[V any] struct {
 
 	// These change only in an exclusive turn. current ends when the state is obsolete.
 	state   V
+	refusal error           // see catchup.go
 	current context.Context //nolint:containedctx // it marks a point in the state's life, and belongs to no call
 	outdate context.CancelFunc
 
@@ -90,7 +93,7 @@ func (t *keyTable[V]) now() time.Duration { return t.ownership.state().Worker().
 // enter waits for a turn with a loaded state, and returns the weight to release. A load is exclusive, so that no call which still has a
 // dropped state can write behind it.
 func (t *keyTable[V]) enter(ctx context.Context, e *keyEntry[V]) (kept int64, err error) {
-	if !t.Serial {
+	if t.Concurrent {
 		// Calls that queued for a load of their own would run in turn, so only one at a time gets that far.
 		if err := t.acquire(ctx, e.entrance, 1); err != nil {
 			return 0, err
@@ -110,13 +113,14 @@ func (t *keyTable[V]) enter(ctx context.Context, e *keyEntry[V]) (kept int64, er
 		if err != nil {
 			return 0, fmt.Errorf("load the key's state: %w", err)
 		}
+		e.refusal = refusalAfter("Keyed.Load", t.ownership.shard)
 		e.current, e.outdate = context.WithCancel(t.ownership.stopping) //nolint:gosec // drop calls it
 		e.loaded.Store(true)
 	}
-	if t.Serial {
-		return exclusive, nil
+	if t.Concurrent {
+		return 1, nil
 	}
-	return 1, nil
+	return exclusive, nil
 }
 
 func (t *keyTable[V]) acquire(ctx context.Context, turns *semaphore.Weighted, weight int64) error {

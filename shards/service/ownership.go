@@ -21,10 +21,14 @@ type ownership struct {
 	stopping context.Context //nolint:containedctx // it marks a point in the shard's life, and belongs to no call
 	stop     context.CancelCauseFunc
 	failed   atomic.Bool
-	// patience ends the contexts of the requests. If the shard saves state in a stop, that happens early enough to leave time for it.
+	// patience ends the contexts of the requests from before the stop.
 	patience     context.Context //nolint:containedctx // as for stopping
 	losePatience context.CancelFunc
-	saves        atomic.Bool
+	// refusal is set if the shard's state was read before its claim; see catchup.go.
+	refusal error
+
+	evicts    atomic.Bool // some Keyed has an Evict function
+	saveError atomic.Pointer[error]
 
 	requests inFlight
 	results  results
@@ -46,15 +50,18 @@ func (o *ownership) admit(ctx context.Context, key string, n nesting) *request {
 	if o.failed.Load() || o.shard.CheckConfirmed() != nil {
 		return nil
 	}
-	late := o.stopping.Err() != nil
-	if late && o.patience.Err() != nil || !o.requests.begin(n, late) {
+	late, limit := o.stopping.Err() != nil, o.patience
+	if late { // the call may come from a shard that has been saving for longer than the stop grace
+		limit = o.state().Lasting()
+	}
+	if late && limit.Err() != nil || !o.requests.begin(n, late) {
 		return nil
 	}
 	if n != outermost {
 		o.dispatch.nests.Store(true)
 	}
 	r := o.newRequest(ctx, key, n)
-	r.late = late
+	r.late, r.shard = late, limit
 	r.counted.Store(true)
 	return r
 }
@@ -120,19 +127,25 @@ const (
 	routerLag = 100 * time.Millisecond
 )
 
-// drain returns when the shard has no request, and accepts no more.
+// drain returns when the shard has no request, accepts no more, and has evicted its keys. It evicts while it still admits calls: Evict
+// may call a key of this shard, or of one that is stopping too, and no next owner could take that call until Evict had returned.
 func (o *ownership) drain() {
-	defer clock.AfterFunc(o.state().Worker().StopGrace*2/5, func() {
-		if o.saves.Load() {
-			o.losePatience()
-		}
-	})()
-	o.evictWhileOpen()
+	defer clock.AfterFunc(o.state().Worker().CallGrace(), o.losePatience)()
+	o.evictAfterRequests()
 	if nests := o.dispatch.nests.Load() || o.dispatch.forwarder.home.hasClient(); nests && o.shard.Count() > 0 && o.isMerging() {
 		_ = clock.Sleep(o.state().Lasting(), clock.SystemTimers{}, mergeOverlap)
-		o.evictWhileOpen()
 	}
-	<-o.requests.drain()
+	for {
+		<-o.requests.drain()
+		if o.countKeys() == 0 || !o.isIntact() {
+			return
+		}
+		o.requests.reopen()
+		o.evictKeys()
+		if o.countKeys() > 0 { // a call has the key, perhaps that of a stream, for which the drain does not wait
+			_ = clock.Sleep(o.state().Owned(), clock.SystemTimers{}, settlePoll)
+		}
+	}
 }
 
 func (o *ownership) isMerging() bool {

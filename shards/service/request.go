@@ -14,7 +14,7 @@ type request struct {
 	ownership *ownership
 	key       string
 	nesting   nesting
-	// late means that it was admitted while the shard was stopping. flushing marks the context of Config.Flush.
+	// late means that it was admitted while the shard was stopping. flushing marks the context in which a stopping shard saves its state.
 	late, flushing bool
 	// hasCaller is false for background work and for the messages of a stream.
 	hasCaller bool
@@ -37,12 +37,27 @@ func requestOf(ctx context.Context) *request {
 	return r
 }
 
+// hasCaller reports whether ctx belongs to a request of a client, or to a message of its stream.
+func hasCaller(ctx context.Context) bool {
+	for r := requestOf(ctx); r != nil; r = requestOf(r.parent) {
+		if r.hasCaller {
+			return true
+		}
+	}
+	return false
+}
+
 func (r *request) Value(key any) any {
 	switch key {
 	case worker.RequestKey{}:
 		return r
 	case r.ownership.dispatch:
 		return r.ownership.owned
+	case worker.RefusalKey{}:
+		if r.hasCaller && r.ownership.refusal != nil {
+			return r.ownership.refusal
+		}
+		return r.parent.Value(key)
 	default:
 		return r.requestContext.Value(key)
 	}

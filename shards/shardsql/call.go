@@ -108,6 +108,9 @@ func (c *call) declined(err error) bool {
 }
 
 func (c *call) prepare() error {
+	if refusal, ok := c.supervisor.waiting.Value(worker.RefusalKey{}).(error); ok {
+		return refusal
+	}
 	if err := c.shard.Check(); err != nil || c.claim.owner.Load() != nil {
 		return err
 	}

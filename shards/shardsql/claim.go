@@ -46,7 +46,7 @@ func claimOf(db *sql.DB, shard *worker.Shard) *claim {
 		return &claim{
 			shard: shard, began: shard.Worker().Node.Elapsed(), lock: make(semaphore, 1),
 			outage: failedCalls{shard: shard}, rollbacks: failedCalls{shard: shard},
-			runners: runners{jobs: make(chan func()), ended: shard.Lasting().Done()},
+			runners: runners{jobs: make(chan func()), ended: shard.Owned().Done()},
 		}
 	})
 	return c
@@ -77,6 +77,7 @@ func (c *claim) complete(ctx context.Context, l *link) error {
 	if err := c.persist(ctx, l, owner); err != nil {
 		return fmt.Errorf("claim shard %q: %w", work.Shard, err)
 	}
+	c.shard.NoteClaim()
 	c.owner.Store(owner)
 	c.shard.ClearStall(c)
 	return nil

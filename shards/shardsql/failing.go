@@ -105,7 +105,7 @@ func (f *failedCalls) withdraw() {
 
 func (f *failedCalls) expire() {
 	for wait := f.remaining(); wait > 0; wait = f.remaining() {
-		if clock.Sleep(f.shard.Lasting(), f.shard.Worker().Timers, min(wait, outageMemory)) != nil { // a new report may end sooner
+		if clock.Sleep(f.shard.Owned(), f.shard.Worker().Timers, min(wait, outageMemory)) != nil { // a new report may end sooner
 			return
 		}
 	}

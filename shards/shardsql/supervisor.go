@@ -37,6 +37,7 @@ var (
 //nolint:containedctx // it lives for one call, and these contexts are what it manages
 type supervisor struct {
 	shard *worker.Shard
+	limit context.Context // the shard's, for a call that has begun when this one has
 	// The contexts end in this order. waiting ends with the caller's, and covers everything before the function. lasting is the
 	// function's, and no commit begins after it. cleanup covers a transaction from its begin to its end, and ends when the call returns.
 	// None derives from another, and run ends them, because each link between contexts would cost every call several allocations.
@@ -55,7 +56,7 @@ type supervisor struct {
 }
 
 func newSupervisor(ctx context.Context, shard *worker.Shard) *supervisor {
-	s := &supervisor{shard: shard, since: clock.Wall(), done: make(chan func() error, 1)}
+	s := &supervisor{shard: shard, limit: shard.Lasting(), since: clock.Wall(), done: make(chan func() error, 1)}
 	values := context.WithoutCancel(ctx)
 	s.waiting, s.endWaiting = context.WithCancel(ctx)
 	s.lasting, s.endLasting = withDeadlineOf(values, ctx)
@@ -75,7 +76,7 @@ func (s *supervisor) run(on *runners, work func() error) error {
 	defer s.endLasting()
 	defer s.endWaiting()
 	// Under overload, many calls queue behind a lock of the application. Winding down each in turn would outlast the stop grace.
-	if err := s.shard.Lasting().Err(); err != nil {
+	if err := s.limit.Err(); err != nil {
 		return fmt.Errorf("%w: %w", errNoTimeLeft, err)
 	}
 	ticker := s.shard.Worker().Timers.NewTicker(time.Second)
@@ -104,7 +105,7 @@ func (s *supervisor) await(ctx context.Context, reports clock.Ticker, timeout <-
 			s.report()
 		case <-ctx.Done():
 			return nil
-		case <-s.shard.Lasting().Done(): // the caller's context need not derive from the handler's
+		case <-s.limit.Done(): // the caller's context need not derive from the handler's
 			return nil
 		case <-timeout:
 			return nil

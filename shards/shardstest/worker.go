@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"sync/atomic"
 
+	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/shards"
 )
@@ -92,6 +93,8 @@ func (w *Worker) awaitLease(after fsm.Incarnation) {
 func (w *Worker) cleanUp() {
 	w.link.setPartitioned(false) // the goodbye would otherwise wait for its timeout
 	w.cluster.network.setPartitioned(false)
+	// A service whose store is still broken would keep saving for as long as it has its lease.
+	defer clock.AfterFunc(waitLimit, func() { w.link.setPartitioned(true) })()
 	seen := w.stopped.Load()
 	if err := w.Stop(); err != nil && !seen {
 		w.cluster.t.Errorf("shardstest: %s: %v", w.node, err)

@@ -463,7 +463,11 @@ var catalog = []section{
 		{"SHARD_CAPACITY", "A shard has no owner, because every worker is at its limit.", "Start a worker, or raise `--max-shards-per-worker`."},
 		{"WORKERS_CRASHING", "A group's workers keep dying soon after their start.", "Read their logs, and roll back a bad release."},
 		{"WORKER_UNREACHABLE", "A worker of a [service](shards/services.md#health) cannot deliver to another.", "Check that worker's address."},
-		{"FLUSH_FAILED", "A service could not save a shard's state in a planned stop.", "Repair the data, and raise `StopGrace` if the time ran out."},
+		{"FLUSH_FAILED", "A service has lost a shard while it was still saving that shard's state.", "Repair the data."},
+		{
+			"SHARD_SAVING", "A service's shard has to stop, and [waits until its state is saved](shards/services.md#write-behind).",
+			"Repair the store. Do not kill the worker, because that would lose the unsaved state.",
+		},
 		{"EVICTION_FAILING", "A service has failed for 30 s to save the state of unused keys.", "Fix the error of its `Evict` function."},
 		{"REQUESTS_FAILING", "The requests of a [service's](shards/services.md#health) worker or shard fail.", "Read that worker's log."},
 		{"SERVER_UNREACHABLE", "A server does not respond.", "Restart it, or [replace it](operate/membership.md#replace-a-server)."},
@@ -565,6 +569,15 @@ var catalog = []section{
 			"Retry it only if it is idempotent.",
 		},
 		{"SHARD_STOPPING", "A [stream](shards/services.md#streams) or call has ended, because its shard or its worker is stopping.", "Connect again."},
+		{
+			"CATCH_UP_REQUIRED", "A service has `Load` but no [`CatchUp`](shards/services.md#what-happens-in-a-move).",
+			"Set `CatchUp`, or use `service.NoCatchUp` for state that no owner changes.",
+		},
+		{
+			"SHARD_STATE_UNFENCED", "A request's transaction is refused, because the service has read its state outside the fence.",
+			"Read in `shardsql.Do` in the function that the message names.",
+		},
+		{"EVICT_REQUIRED", "A service [writes behind](shards/services.md#write-behind), but could not save its keys in a move.", "Set `Keyed.Evict`."},
 		{
 			"PEER_TLS_REQUIRED", "A request uses TLS, and would reach its owner in plaintext.",
 			"Set `PeerTLS` in the [service's options](shards/services.md#when-a-request-fails).",

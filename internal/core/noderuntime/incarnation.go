@@ -179,8 +179,8 @@ func (inc *Incarnation) awaitDrained(timeout time.Duration) {
 	}
 }
 
-// stopAll asks every runner to stop, and waits up to Limits.StopDeadline for them. It returns false if the incarnation is fenced
-// meanwhile.
+// stopAll asks every runner to stop, and waits up to Limits.StopDeadline for them, or longer for a [Prolonger]. It returns false if
+// the incarnation is fenced meanwhile.
 //
 // The final reports are held back at first, because the Goodbye releases all placements in one log entry. Sending them would also
 // do harm below feature level 4, where the state machine counts a stop that it has not ordered as a failure. If one runner is
@@ -207,7 +207,11 @@ func (inc *Incarnation) stopAll() bool {
 			inc.reportLostData()
 			return true
 		case <-deadline.C():
-			return true
+			overtime := inc.overtime()
+			if overtime == 0 {
+				return true
+			}
+			deadline.Reset(overtime)
 		case <-inc.settled:
 			if inc.onlyAbandonedLeft() {
 				return true
@@ -221,6 +225,18 @@ func (inc *Incarnation) stopAll() bool {
 			inc.Wake()
 		}
 	}
+}
+
+// overtime returns the longest that a [Prolonger] asks for.
+func (inc *Incarnation) overtime() (longest time.Duration) {
+	inc.mu.Lock()
+	defer inc.mu.Unlock()
+	for runner := range inc.Runners() {
+		if p, ok := runner.(Prolonger); ok {
+			longest = max(longest, p.Overtime())
+		}
+	}
+	return longest
 }
 
 // reportLostData waits, for up to Limits.GoodbyeTimeout, until the leader has acknowledged the final reports, if one of them is of lost data.

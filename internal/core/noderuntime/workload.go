@@ -48,6 +48,12 @@ type Runner interface {
 	Overdue(since string) (message string, overdue bool)
 }
 
+// Prolonger is a [Runner] that can have a reason to outlast Limits.StopDeadline in a graceful shutdown.
+type Prolonger interface {
+	// Overtime is called at that deadline, and again after the time that it has returned, until that is zero. It must not block.
+	Overtime() time.Duration
+}
+
 // FinalReport says how a placement has ended. The zero value reports an ordered stop without a position.
 type FinalReport struct {
 	// Reason is the reason code of a failure, or empty if the runner was asked to stop. A failure that precedes

@@ -28,9 +28,6 @@ const (
 
 // findings describes a group's problems. A group's name never needs quoting in a command.
 func (e *Evaluator) findings(c *census) []Finding {
-	if e.group.Status == fsm.ChangefeedIsPaused {
-		return []Finding{e.paused()}
-	}
 	var all []Finding
 	add := func(f Finding, escalateAfterMS uint64) {
 		if open, recorded := e.openFor(f.Reason); recorded {
@@ -38,6 +35,15 @@ func (e *Evaluator) findings(c *census) []Finding {
 		}
 		f.NeedsAction = f.NeedsAction || (escalateAfterMS > 0 && e.meta.TimeMS-f.SinceMS >= escalateAfterMS)
 		all = append(all, f)
+	}
+	if e.group.Status == fsm.ChangefeedIsPaused {
+		if c.stalled.count > 0 {
+			add(e.stalled(c), patienceMS)
+		}
+		if f, found := e.failedFlush(); found {
+			add(f, 0)
+		}
+		return append(all, e.paused())
 	}
 	available := e.countWorkers(func(w *worker) bool { return !w.Draining }) > 0
 	switch waiting := c.unowned.count + c.failing.count + c.quarantined; {
@@ -252,7 +258,7 @@ func (e *Evaluator) stalled(c *census) Finding {
 
 func stallAdvice(reason string) string {
 	switch reason {
-	case "SHARD_TX_FAILING", "SHARD_LAGGING", "SHARD_LAG_UNKNOWN":
+	case "SHARD_TX_FAILING", "SHARD_LAGGING", "SHARD_LAG_UNKNOWN", reasonSaving:
 		return errorcodes.Explain(reason, advice.Message{}).NextStep
 	case "SHARD_TX_ENDED":
 		return "Fix that write, and repeat those that were rejected. This report ends with a restart of the shard, or ten minutes after the last."

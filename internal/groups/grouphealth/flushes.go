@@ -9,10 +9,13 @@ import (
 // ReasonFlushFailed is both a concern and the reason with which a service reports the end of such a shard.
 const ReasonFlushFailed = "FLUSH_FAILED"
 
+// reasonSaving is the stall of a service's shard that stops only once it has saved its state.
+const reasonSaving = "SHARD_SAVING"
+
 // flushRecords limits the ended placements that are searched.
 const flushRecords = 1_024
 
-// failedFlush reports the shards that have lost state in a planned stop. Their successors work, so nothing else would show that. In a
+// failedFlush reports the shards whose ownership has ended while they were saving state. Their successors work, so nothing else would show that. In a
 // shutdown several usually fail together, and the numbers in the latest one's message must not pass for the whole loss.
 func (e *Evaluator) failedFlush() (Finding, bool) {
 	var failed []fsm.PlacementRecord // the latest first
@@ -34,8 +37,7 @@ func (e *Evaluator) failedFlush() (Finding, bool) {
 		Reason: ReasonFlushFailed, NeedsAction: true, SinceMS: failed[len(failed)-1].EndedMS,
 		Summary: fmt.Sprintf("Group %s has lost state that a shard held only in memory.", e.group.Name),
 		Detail:  "state was lost on " + why, Cause: "On " + why + ".", Command: "weir group get " + e.group.Name,
-		NextStep: "Check the data of the shards that the workers' logs name. If the time ran out, raise StopGrace, " +
-			"or keep less unsaved state. This report ends ten minutes after the last loss.",
+		NextStep: "Check the data of the shards that the workers' logs name. This report ends ten minutes after the last loss.",
 	}
 	if len(failed) > 1 {
 		f.Summary = fmt.Sprintf("Group %s has lost state that its shards held only in memory, in at least %d stops.", e.group.Name, len(failed))

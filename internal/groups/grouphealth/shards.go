@@ -116,7 +116,7 @@ func (e *Evaluator) count() (c census) {
 		switch {
 		case t.IsParked():
 			c.parked.add(t, row, row.PhaseMS)
-		case e.group.Status != fsm.ChangefeedRunning:
+		case e.group.Status != fsm.ChangefeedRunning && !e.isSaving(row, &report):
 		case e.awaited(row.Incarnation):
 			c.awaited++
 			if row.HasRun {
@@ -141,6 +141,11 @@ func (e *Evaluator) count() (c census) {
 		c.restarting = c.failedOnce
 	}
 	return c
+}
+
+// isSaving reports whether a shard's stop waits for its store. That matters even in a paused group, whose workers look safe to kill.
+func (e *Evaluator) isSaving(row fsm.Dispatcher, report *session.Progress) bool {
+	return report.StallReason == reasonSaving && e.heard(row.Incarnation)
 }
 
 func (e *Evaluator) countStrikes(c *census, t fsm.Table, row fsm.Dispatcher, crashes *crashpolicy.Shard) {

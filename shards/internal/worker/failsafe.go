@@ -99,7 +99,7 @@ func (s *Shard) permitLeft() time.Duration {
 // watchPermit cancels an idle handler when its permit runs out. Timers may stand still during a suspend, so it never sleeps for long.
 func (s *Shard) watchPermit() {
 	for s.Check() == nil {
-		if clock.Sleep(s.lasting, s.worker.Timers, min(s.permitLeft(), s.permit.Lease/4)) != nil {
+		if clock.Sleep(s.owned, s.worker.Timers, min(s.permitLeft(), s.permit.Lease/4)) != nil {
 			return
 		}
 	}
@@ -116,6 +116,7 @@ func (s *Shard) claim(ctx context.Context) error {
 		s.loseIfRejected(err)
 		return err
 	}
+	s.NoteClaim()
 	if err := s.Check(); err != nil || s.permit == nil {
 		return err
 	}
@@ -136,14 +137,14 @@ func (s *Shard) keepConfirming() {
 	node, period := s.worker.Node, s.permit.Period()
 	due := func() time.Duration { return s.permit.Due(s.inc.Gate.Left(node.Now())) }
 	failing := false
-	for wait := period; clock.Sleep(s.lasting, s.worker.Timers, wait-(node.Elapsed()+wait)%period) == nil; {
+	for wait := period; clock.Sleep(s.owned, s.worker.Timers, wait-(node.Elapsed()+wait)%period) == nil; {
 		wait = due() + period
 		if wait > period {
 			continue
 		}
 		began := node.Elapsed()
 		err := s.confirm()
-		if err != nil && !failing && s.lasting.Err() == nil {
+		if err != nil && !failing && s.owned.Err() == nil {
 			s.Log().Warn("the store has not confirmed the token; without a lease, the shard stops unless it does", "shard", s.Work().Shard, "error", err)
 		}
 		failing, wait = err != nil, period
@@ -155,7 +156,7 @@ func (s *Shard) keepConfirming() {
 
 // confirm allows a slow store half a lease, which leaves time for a second attempt if a connection hangs.
 func (s *Shard) confirm() (err error) {
-	ctx, cancel := context.WithTimeout(s.lasting, s.permit.Lease/2)
+	ctx, cancel := context.WithTimeout(s.owned, s.permit.Lease/2)
 	defer cancel()
 	defer func() {
 		if value := recover(); value != nil {

@@ -64,7 +64,7 @@ type pollFailure struct{ withdraw context.CancelFunc }
 
 // FailPoll reports a stall unless the shard makes progress soon. The error of a poll in a goroutine of its own is otherwise lost.
 func (s *Shard) FailPoll(err error) {
-	ctx, withdraw := context.WithCancel(s.lasting)
+	ctx, withdraw := context.WithCancel(s.owned)
 	failure, since := &pollFailure{withdraw}, s.worker.Node.Elapsed()
 	if !s.progress.pollFailure.CompareAndSwap(nil, failure) { // the first error is the likely cause of the others
 		withdraw()
@@ -129,7 +129,7 @@ func (r *runner) reviewProgress() (wait time.Duration) {
 		return deadline - (now - last)
 	}
 	if r.Check() == nil { // a process that was paused past its lease is not the handler's failure
-		r.SetStall(r, reasonStuck, r.stuckDetail(), min(last, r.stalledSince()))
+		r.SetStall(r, reasonStuck, r.stuckDetail(), min(last, r.StalledSince()))
 		r.ClearStall(&r.progress)
 		r.cancel(ErrNoProgress)
 	}

@@ -45,7 +45,8 @@ func (r *runner) Run(_, soft context.Context) noderuntime.FinalReport {
 	ctx, cancel := context.WithCancelCause(r.parent)
 	defer cancel(nil)
 	r.opening, r.cancel = opening, cancel
-	r.lasting, r.endLasting = context.WithCancel(context.Background())
+	r.owned, r.endOwned = context.WithCancel(context.Background())
+	endCalls := r.beginLasting()
 	lapsed := leased.Done()
 	if r.inc.Failsafe > 0 {
 		r.permit, lapsed = &failsafe.Permit{Lease: r.inc.Timing.Lease, Limit: r.inc.Failsafe}, nil
@@ -64,7 +65,7 @@ func (r *runner) Run(_, soft context.Context) noderuntime.FinalReport {
 	if r.Check() == nil {
 		cancel(ErrStopping)
 	}
-	report := r.await(returned)
+	report := r.await(returned, lapsed, endCalls)
 	if empty := r.worker.census.end(r.Shard, report); empty && soft.Err() != nil {
 		select {
 		case r.worker.Emptied <- struct{}{}:
@@ -201,10 +202,10 @@ func (r *runner) plannedStop() noderuntime.FinalReport {
 }
 
 // await waits for a canceled handler. It never gives up, because the final report lets a successor start.
-func (r *runner) await(returned <-chan noderuntime.FinalReport) noderuntime.FinalReport {
+func (r *runner) await(returned <-chan noderuntime.FinalReport, lapsed <-chan struct{}, endCalls func()) noderuntime.FinalReport {
 	grace := r.worker.Timers.NewTimer(r.worker.StopGrace)
 	defer grace.Stop()
-	late := r.worker.Timers.NewTimer(r.worker.StopGrace - r.worker.StopGrace/5)
+	late := r.worker.Timers.NewTimer(r.worker.CallGrace())
 	defer late.Stop()
 	lingering := r.worker.Timers.NewTimer(lingerAfter)
 	defer lingering.Stop()
@@ -215,9 +216,16 @@ func (r *runner) await(returned <-chan noderuntime.FinalReport) noderuntime.Fina
 		case <-lingering.C():
 			r.reportLingering()
 		case <-late.C():
-			r.endLasting()
+			endCalls()
+		case <-lapsed:
+			lapsed = nil
+			_ = r.loseLease()
 		case <-grace.C():
-			r.SetStall(r, reasonHung, r.hungDetail(), r.stalledSince())
+			if overtime := r.overtime(0); overtime > 0 {
+				grace.Reset(overtime)
+				continue
+			}
+			r.SetStall(r, reasonHung, r.hungDetail(), r.StalledSince())
 			r.ClearStall(&r.progress)
 			cause := reasonHung + ": " + r.hungDetail()
 			if r.worker.BeforeExit != nil {
@@ -238,14 +246,6 @@ func (r *runner) reportLingering() {
 	if lost, ok := errors.AsType[*LostError](r.Check()); ok && lost.Reason != reasonReturned {
 		r.SetStall(&r.lost, reasonStopping, "the handler has not returned since it lost the shard: "+lost.Detail, r.worker.Node.Elapsed())
 	}
-}
-
-// stalledSince keeps the start time of a stall whose reason changes.
-func (r *runner) stalledSince() time.Duration {
-	if stall, found := r.stalls.oldest(); found {
-		return stall.since
-	}
-	return r.worker.Node.Elapsed()
 }
 
 func (r *runner) hungDetail() string {

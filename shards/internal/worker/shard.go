@@ -20,12 +20,12 @@ type Shard struct {
 	placement *noderuntime.Placement
 
 	// These are set before the handler is called.
-	lasting    context.Context //nolint:containedctx // it marks a point in the shard's life, and belongs to no call
-	endLasting context.CancelFunc
-	opening    uint64
-	cancel     context.CancelCauseFunc
-	warmed     any
-	permit     *failsafe.Permit // nil if the ownership ends with the lease
+	owned    context.Context //nolint:containedctx // it marks a point in the shard's life, and belongs to no call
+	endOwned context.CancelFunc
+	opening  uint64
+	cancel   context.CancelCauseFunc
+	warmed   any
+	permit   *failsafe.Permit // nil if the ownership ends with the lease
 
 	ready       atomic.Bool
 	lost        atomic.Pointer[LostError]
@@ -33,6 +33,8 @@ type Shard struct {
 	loadChanged atomic.Bool // the runtime has been told of load that it has not read yet
 	progress    progress
 	claims      sync.Map
+	claimed     atomic.Bool // see NoteClaim
+	grace       grace
 	stalls      stalls
 	lag         shardLag
 	cursors     newCursors
@@ -53,9 +55,8 @@ func (s *Shard) Incarnation() *noderuntime.Incarnation { return s.inc }
 // Log returns the placement's logger.
 func (s *Shard) Log() hclog.Logger { return s.placement.Log }
 
-// Lasting ends when the ownership is lost, or when a canceled handler has only a fifth of its stop grace left. Calls that the handler
-// makes must then give up, whatever their own contexts, so that it can still return in time.
-func (s *Shard) Lasting() context.Context { return s.lasting }
+// Owned ends when the ownership is lost, or the handler has returned.
+func (s *Shard) Owned() context.Context { return s.owned }
 
 // Warmed returns the result of the warm-up, or nil.
 func (s *Shard) Warmed() any { return s.warmed }
@@ -71,6 +72,15 @@ func (s *Shard) Ready() {
 
 // Claims holds package shardsql's state for each database, so that the state lasts exactly as long as the shard.
 func (s *Shard) Claims() *sync.Map { return &s.claims }
+
+// NoteClaim records that a store has the shard's token, so that no earlier owner can change what is read there from now on.
+func (s *Shard) NoteClaim() { s.claimed.Store(true) }
+
+// HasClaimed reports whether NoteClaim has been called.
+func (s *Shard) HasClaimed() bool { return s.claimed.Load() }
+
+// RefusalKey is a key of a context. Its value is the error with which package shardsql refuses to write with that context.
+type RefusalKey struct{}
 
 // Check returns a *LostError unless a fenced write may start now. A gate can admit writes again after it has refused one, so the first
 // refusal is remembered.
@@ -108,7 +118,7 @@ func (s *Shard) LoseBy(cause *LostError) error {
 	}
 	lost := s.lost.Load()
 	s.cancel(lost)
-	s.endLasting()
+	s.endOwned()
 	return lost
 }
 

@@ -43,6 +43,14 @@ func (s *Shard) IsStalled() bool {
 	return found
 }
 
+// StalledSince returns the start of the oldest stall, or else the present. It lets a stall whose reason changes keep its start.
+func (s *Shard) StalledSince() time.Duration {
+	if stall, found := s.stalls.oldest(); found {
+		return stall.since
+	}
+	return s.worker.Node.Elapsed()
+}
+
 func (s *stalls) swap(source any, next stall) (previous stall) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -39,7 +39,7 @@ type warmUp struct {
 
 // beginWarmUp calls the user's function once. If a runner has adopted the warm-up, a failure is the shard's.
 func (w *Worker) beginWarmUp(parent context.Context, inc *noderuntime.Incarnation, work fsm.Work, adopted bool) *warmUp {
-	ctx, discard := context.WithCancel(context.WithValue(context.WithoutCancel(parent), aheadKey{}, !adopted)) // a handler may use the state until it returns
+	ctx, discard := context.WithCancel(context.WithoutCancel(parent)) // a handler may use the state until it returns
 	u := &warmUp{discard: discard, adopted: make(chan struct{}), done: make(chan struct{})}
 	if adopted {
 		close(u.adopted)
@@ -107,14 +107,6 @@ func (u *warmUp) result(ctx context.Context) (any, error) {
 		return nil, fmt.Errorf("warm up: %w", u.err)
 	}
 	return u.state, ctx.Err()
-}
-
-type aheadKey struct{}
-
-// IsAhead reports whether ctx belongs to a warm-up that has begun while another worker may own the shard.
-func IsAhead(ctx context.Context) bool {
-	ahead, _ := ctx.Value(aheadKey{}).(bool)
-	return ahead
 }
 
 func isClosed(c <-chan struct{}) bool {

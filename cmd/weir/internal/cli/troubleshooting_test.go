@@ -142,6 +142,14 @@ func (s *stage) serve(name string, config service.Config[int], handle func(*serv
 	})
 }
 
+// outage is the error of a store that returns when the test ends, because a service would not shut down before that.
+func (s *stage) outage() error {
+	if s.t.Context().Err() != nil {
+		return nil
+	}
+	return errRefused
+}
+
 func (s *stage) sqlite() *sql.DB {
 	db, err := sql.Open("sqlite", filepath.Join(s.t.TempDir(), "orders.db"))
 	require.NoError(s.t, err)
@@ -262,8 +270,15 @@ var concernIncidents = map[string]func(*stage){
 		s.serve("w1", service.Config[int]{}, func(*service.Service[int], *http.Request) int { return http.StatusInternalServerError })
 	},
 	"FLUSH_FAILED": func(s *stage) {
-		s.serve("w1", service.Config[int]{Flush: func(_ context.Context, o *service.Owned[int]) error {
-			return map[string]error{"2": errRefused}[o.Name()]
+		db := s.sqlite()
+		s.serve("w1", service.Config[int]{Save: func(ctx context.Context, o *service.Owned[int]) error {
+			if o.Name() != "2" {
+				return nil
+			}
+			nothing := func(context.Context, *sql.Tx) error { return nil }
+			require.NoError(s.t, shardsql.Do(ctx, db, o.Shard, nothing))
+			s.exec(db, "UPDATE weir_shard_fence SET epoch = epoch + 1")
+			return shardsql.Do(ctx, db, o.Shard, nothing)
 		}}, nil)
 		s.must("group park orders 2")
 	},
@@ -298,12 +313,16 @@ var problemIncidents = map[string]func(*stage){
 	"EVICTION_FAILING": func(s *stage) {
 		keys := &service.Keyed[int]{
 			MaxIdle: time.Second, Load: func(context.Context, *shards.Shard, string) (int, error) { return 0, nil },
-			Evict: func(context.Context, *shards.Shard, string, int) error { return errRefused },
+			Evict: func(context.Context, *shards.Shard, string, int) error { return s.outage() },
 		}
 		s.serve("w1", service.Config[int]{}, func(_ *service.Service[int], r *http.Request) int {
 			_ = keys.Do(r.Context(), r.URL.Path, func(context.Context, int) error { return nil })
 			return http.StatusOK
 		})
+	},
+	"SHARD_SAVING": func(s *stage) {
+		s.serve("w1", service.Config[int]{Save: func(context.Context, *service.Owned[int]) error { return s.outage() }}, nil)
+		s.must("group pause orders")
 	},
 	"SHARD_DATABASE_WAIT": func(s *stage) {
 		db := s.sqlite()
