@@ -162,12 +162,12 @@ wait`
 	_, err := server.api.CreateGroup(t.Context(), &weirv1.CreateGroupRequest{Name: "jobs", Count: 2})
 	require.NoError(t, err)
 	wrapper := process.Launch(t, server.wrapper(t, "jobs", "--", "sh", "-c", script, "--help, a b"))
-	const failure, output = "the command exited with status 7", "no route | password=[redacted]"
+	const failure = "the command exited with status 7" // and nothing that it has printed
 	var token uint64
 	wait(t, "a running and a failed shard", func(ctx context.Context) string {
 		resp, err := weirv1.NewGroupsClient(server.api).ListShards(ctx, &weirv1.ListShardsRequest{Group: "jobs"})
 		if err != nil || resp.GetShards()[0].GetToken() == 0 ||
-			resp.GetShards()[1].GetError() != failure || resp.GetShards()[1].GetOutput() != output {
+			resp.GetShards()[1].GetDetail() != failure || resp.GetShards()[1].GetOutput() != "" {
 			return fmt.Sprint(resp, err)
 		}
 		token = resp.GetShards()[0].GetToken()
@@ -230,14 +230,15 @@ func TestRunRestartsACommandThatFailsItsHealthCheck(t *testing.T) {
 		"--", "sh", "-c", `echo "started $WEIR_SHARD" >&2; exec sleep 100`))
 	wait(t, "a failed health check", func(ctx context.Context) string {
 		resp, err := weirv1.NewGroupsClient(server.api).ListShards(ctx, &weirv1.ListShardsRequest{Group: "jobs"})
-		const want = "the health check failed: the command exited with status 3; it printed: no heartbeat"
-		if err != nil || !strings.HasSuffix(resp.GetShards()[1].GetError(), want) || resp.GetShards()[1].GetOutput() != "started 1" ||
+		const want = "the health check failed: the command exited with status 3"
+		if err != nil || !strings.HasSuffix(resp.GetShards()[1].GetDetail(), want) ||
 			strings.Count(wrapper.Output(), "started 1\n") < 2 {
 			return fmt.Sprint(resp, err)
 		}
 		return ""
 	})
 	require.Equal(t, 1, strings.Count(wrapper.Output(), "started 0\n"))
+	require.Contains(t, wrapper.Output(), "no heartbeat\n")
 
 	base := regexp.MustCompile(`(http://\S+)/readyz`).FindStringSubmatch(wrapper.Output())[1]
 	for path, want := range map[string]string{"/readyz": "^ok", "/metrics": `weir_worker_handler_failures_total\{.*"HANDLER_STUCK"\} [1-9]`} {

@@ -180,7 +180,7 @@ func (r *runner) classify(ctx context.Context, err error) noderuntime.FinalRepor
 	}
 }
 
-// partsOf keeps the parts of an error of weir run, whose cause is the command's output. Any other error is reported as it is printed.
+// partsOf keeps the parts of one of Weir's own errors. Any other error is reported as it is printed.
 func partsOf(err error) advice.Message {
 	if _, ok := errors.AsType[*advice.Error](err); ok {
 		return advice.Of(err)

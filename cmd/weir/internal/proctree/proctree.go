@@ -12,7 +12,6 @@ package proctree
 
 import (
 	"errors"
-	"io"
 	"os"
 	"time"
 )
@@ -32,10 +31,8 @@ const (
 // Command is a program and the limits on its lifetime. It has no input.
 type Command struct {
 	Args, Env []string
-	// Stdout is given to the command, and nil discards its output. Stderr gets a copy of what the command writes to a pipe. Its errors
-	// are ignored, and it may still be called after the command has ended.
+	// Stdout is given to the command, and nil discards its output. The command shares this process's standard error.
 	Stdout *os.File
-	Stderr io.Writer
 	// Remaining returns how long the tree may live if nothing extends that time. It is called once per Poll.
 	Remaining func() time.Duration
 	Poll      time.Duration

@@ -1,7 +1,6 @@
 package proctree
 
 import (
-	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -63,15 +62,10 @@ func (w *Wrapper) Run(ctx context.Context, c Command) error {
 		return err
 	}
 	defer closeAll(result, resultIn)
-	stderr, err := startRelay(cmp.Or[io.Writer](c.Stderr, os.Stderr))
-	if err != nil {
-		return err
-	}
-	defer stderr.finish()
 	watchdog := &exec.Cmd{
 		Path: "/proc/self/exe", // the same version, even after an upgrade has replaced the file
 		Args: append([]string{watchdogName, string(w.isolation)}, c.Args...), Env: c.Env,
-		Stdin: ordersOut, Stderr: stderr.in, ExtraFiles: []*os.File{resultIn},
+		Stdin: ordersOut, Stderr: os.Stderr, ExtraFiles: []*os.File{resultIn},
 		SysProcAttr: w.isolation.attributes(),
 	}
 	if c.Stdout != nil {

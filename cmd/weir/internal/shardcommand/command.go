@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"strconv"
 	"strings"
@@ -14,7 +13,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/weir-project/weir/cmd/weir/internal/proctree"
-	"github.com/weir-project/weir/internal/base/advice"
 	"github.com/weir-project/weir/shards"
 )
 
@@ -32,7 +30,7 @@ type Command struct {
 	CheckInterval, CheckTimeout time.Duration
 }
 
-// Handle is a [shards.Handler].
+// Handle is a [shards.Handler]. Its error says only how the command has ended, because what a command prints can hold any secret.
 func (c *Command) Handle(ctx context.Context, s *shards.Shard) error {
 	log := c.Log.With("shard", s.Name(), "token", strconv.FormatUint(s.Token(), 10))
 	log.Info("starting the command")
@@ -40,9 +38,8 @@ func (c *Command) Handle(ctx context.Context, s *shards.Shard) error {
 	lastCheck := make(chan error, 1)
 	go func() { lastCheck <- c.checkUntilDone(checking, s, log) }()
 
-	var stderr tail
 	command := c.process(s, c.Args)
-	command.Grace, command.Stdout, command.Stderr = c.StopGrace, os.Stdout, io.MultiWriter(&stderr, os.Stderr)
+	command.Grace, command.Stdout = c.StopGrace, os.Stdout
 	err := c.Wrapper.Run(ctx, command)
 	stopChecking()
 	checkErr := <-lastCheck
@@ -57,9 +54,6 @@ func (c *Command) Handle(ctx context.Context, s *shards.Shard) error {
 		case <-ctx.Done():
 		case <-time.After(c.killMargin()):
 		}
-	}
-	if output := stderr.String(); err != nil && output != "" {
-		return advice.Errorf("%w", err).Because("%s", output)
 	}
 	return err
 }
@@ -108,15 +102,13 @@ func (c *Command) checkUntilDone(ctx context.Context, s *shards.Shard, log hclog
 func (c *Command) check(ctx context.Context, s *shards.Shard) error {
 	ctx, cancel := context.WithTimeout(ctx, c.CheckTimeout)
 	defer cancel()
-	var stderr tail
-	check := c.process(s, []string{"/bin/sh", "-c", c.Check})
-	check.Stderr = &stderr
-	err := c.Wrapper.Run(ctx, check)
+	err := c.Wrapper.Run(ctx, c.process(s, []string{"/bin/sh", "-c", c.Check}))
 	switch {
 	case ctx.Err() != nil:
-		err = fmt.Errorf("it took longer than %v", c.CheckTimeout)
+		return fmt.Errorf("it took longer than %v", c.CheckTimeout)
 	case errors.Is(err, proctree.ErrExitedZero):
 		return nil
+	default:
+		return err
 	}
-	return stderr.appendTo(err, "it printed")
 }

@@ -52,16 +52,16 @@ describe("the console of a cluster with only groups", { skip }, () => {
     await cluster.stop();
   });
 
-  it("shows the error, the output and the next attempt of a command that crashes", async () => {
+  it("shows the error and the next attempt of a command that crashes", async () => {
     await cluster.cli("group", "create", "billing", "--shards", "24");
     const script =
       '[ "$WEIR_SHARD" != 5 ] && exec sleep 600; echo "reading invoices" >&2; echo "no such table: rates" >&2; exit 3';
     for (const name of ["a", "b", "c"]) startWorker("billing", name, ["--label", "zone=z1", "--", "sh", "-c", script]);
     await visit("");
-    await region("Needs attention").getByText("no such table: rates").waitFor();
+    await region("Needs attention").getByText("exited with status 3").waitFor();
     await check("groups-overview");
     await region("Groups").getByRole("link", { name: "billing" }).click();
-    await region("Shards with a problem").getByLabel("Output").getByText("no such table: rates").waitFor();
+    await region("Shards with a problem").getByText("exited with status 3").waitFor();
     await region("Shards with a problem")
       .getByText(/Next attempt: \d\d:\d\d:\d\d/)
       .waitFor();

@@ -31,14 +31,13 @@ function nextAttempt({ nextAttemptUnixMs, parked, phase }) {
 }
 
 /**
- * Shows a shard's error, the output of its command, and when it is tried again.
+ * Shows a shard's error, and when it is tried again.
  * @param {api.Shard} shard
  */
 export function failure(shard) {
-  const { reason, error, detail, output, failures } = shard;
+  const { reason, error, detail, failures } = shard;
   return [
     h("p", { "data-part": "error" }, capitalize(error || detail || reason)),
-    output && h("pre", { "data-part": "output", "aria-label": "Output" }, output.replaceAll(" | ", "\n")),
     caption(h("code", {}, reason), failures > 1 && ` Failed ${count(failures)} times in a row.`, " ", nextAttempt(shard)),
   ];
 }
