@@ -21,7 +21,7 @@ const (
 	Level6 = 6
 	// Level7 records which cursors each shard has used, and lets a user park a shard.
 	Level7 = 7
-	// Level8 is not released yet, and so far has the rules of level 7.
+	// Level8 deletes the text of workers that earlier releases have stored. It is not released yet.
 	Level8 = 8
 	// HighestLevel is the highest level that this version understands. Release 0.6.0 froze level 7: changes to Apply go into level 8.
 	HighestLevel = Level8
@@ -78,6 +78,9 @@ func (m *SetFeatureLevel) apply(s *State, _ entryContext) Verdict {
 	}
 	if !s.atLevel(Level2) && m.Level >= Level2 {
 		s.initRewindFloors()
+	}
+	if s.meta.Level < Level8 && m.Level >= Level8 {
+		s.removeWorkerText()
 	}
 	needsOrigins := !s.atLevel(Level4) && m.Level >= Level4
 	s.meta.Level = m.Level

@@ -47,6 +47,7 @@
 //	group.go, group_names.go       how a group differs from a changefeed; the names of groups, shards and workers
 //	group_commands.go              the lifecycle of groups and shards
 //	group_failures.go              parking a shard
+//	worker_text.go                 why the state has no error messages of workers
 //	warm_up.go                     loading a shard before it moves
 //	warm_up_failures.go            the records of failed warm-ups
 //	shard_keys.go                  the keys that a shard owns

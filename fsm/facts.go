@@ -144,6 +144,13 @@ func shardFacts(group Changefeed, t Table, row Dispatcher) Facts {
 	}
 }
 
+// removeWorkerText removes the error from the facts that shardFacts has returned.
+func (f *Facts) removeWorkerText(of Reason) {
+	if of == ShardParked || of == ShardDispatcher {
+		f.Limit, f.Detail = endWithoutText(f.Limit, f.Detail)
+	}
+}
+
 func shardCountFacts(group Changefeed, shards int) Facts {
 	f := feedFacts(group)
 	f.Have = uint64(shards)
