@@ -5,6 +5,9 @@ import (
 	"iter"
 	"strings"
 
+	"google.golang.org/grpc/metadata"
+
+	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/weirv1"
 )
 
@@ -92,4 +95,10 @@ func (c *Client) ListNodes(ctx context.Context, req *weirv1.ListNodesRequest) ([
 func (c *Client) Owner(ctx context.Context, req *weirv1.GetOwnerRequest) (*weirv1.Owner, error) {
 	resp, err := weirv1.NewGroupsClient(c).GetOwner(ctx, req)
 	return resp.GetOwner(), err
+}
+
+// WithoutWorkerText returns a context whose calls get no error messages of workers, even with an operator's certificate. It is for
+// responses that will be passed on to others.
+func WithoutWorkerText(ctx context.Context) context.Context {
+	return metadata.AppendToOutgoingContext(ctx, outcome.MetaWithoutWorkerText, "true")
 }

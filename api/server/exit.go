@@ -21,6 +21,9 @@ func (s *Server) ReportExit(ctx context.Context, req *weirv1.ReportExitRequest) 
 	if err != nil {
 		return nil, err
 	}
+	if exit, ok := command.(*fsm.ReportExit); ok {
+		s.texts.TakeFromExit(view, exit)
+	}
 	v, err := s.proposeExit(ctx, req.GetHeader(), command, exitOf(command))
 	if err != nil {
 		return nil, err

@@ -132,7 +132,9 @@ func (s *Server) onBehalf(ctx context.Context, route leaderRoute) context.Contex
 			out = metadata.AppendToOutgoingContext(out, outcome.MetaCallerGroups, string(caller.Groups))
 		}
 	}
-	for _, key := range []string{outcome.MetaHedge, outcome.MetaCluster, outcome.MetaSecondCluster, outcome.MetaDetour, shardkey.MetaExpectedCount} {
+	for _, key := range []string{
+		outcome.MetaHedge, outcome.MetaCluster, outcome.MetaSecondCluster, outcome.MetaDetour, outcome.MetaWithoutWorkerText, shardkey.MetaExpectedCount,
+	} {
 		if values := metadata.ValueFromIncomingContext(ctx, key); len(values) > 0 {
 			out = metadata.AppendToOutgoingContext(out, key, values[0])
 		}

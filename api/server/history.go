@@ -31,6 +31,12 @@ func (s *Server) ListEvents(ctx context.Context, req *weirv1.ListEventsRequest) 
 	if err != nil {
 		return nil, err
 	}
+	seesText := seesTextOf(ctx)
+	for _, e := range resp.GetEvents() {
+		if !seesText(e.GetGroup()) {
+			history.RemoveWorkerText(e)
+		}
+	}
 	resp.Header = header
 	if next != "" {
 		resp.NextPageToken = pageToken{filters: filters, after: next}.String()
@@ -132,6 +138,10 @@ func changefeedSample(name string, health *weirv1.ChangefeedHealth) history.Samp
 		sample.Set(history.RetainedWALBytes, float64(source.GetRetainedBytes()))
 	}
 	return sample
+}
+
+func (h historySource) Expand(cause string) string {
+	return h.server.texts.Expand(cause, func(string) bool { return true })
 }
 
 func (h historySource) Peers() map[fsm.ServerID]weirv1.HistoryClient {

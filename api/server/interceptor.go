@@ -45,6 +45,7 @@ func (s *Server) interceptUnary(
 	if err := s.checkCallersCluster(ctx); err != nil {
 		return nil, err
 	}
+	handler = s.showingText(handler)
 	if scope.Of(ctx).Limited() {
 		handler = s.teamHandler(handler)
 	}

@@ -179,6 +179,9 @@ func (s *Server) Session(
 	if via := metadata.ValueFromIncomingContext(ctx, outcome.MetaDetour); len(via) > 0 && s.inConfiguration(fsm.ServerID(via[0])) {
 		handle.detour.Store(&detour{node: hello.Node, via: via[0], sinceMS: s.config.Wall()})
 	}
+	if s.isWorker(&hello) {
+		leader.worker = hello.Node
+	}
 	s.tasks.Declare(&hello)
 	if err := stream.SendHeader(metadata.Pairs(outcome.MetaSession, outcome.MetaSessionAccepted)); err != nil {
 		return err
@@ -282,6 +285,8 @@ func (s *Server) sessionRejection(lead host.Leadership, hello session.Hello) *se
 type leaderStream struct {
 	stream grpc.BidiStreamingServer[weirv1.SessionRequest, weirv1.SessionResponse]
 	server *Server
+	// worker is empty for an agent, and until the session is accepted.
+	worker fsm.NodeName
 }
 
 type received struct {
@@ -314,6 +319,9 @@ func (l *leaderStream) Recv() (session.FromNode, error) {
 	message, err := nodewire.ToNode(m)
 	if err != nil {
 		return session.FromNode{}, &apierror.Error{Kind: apierror.BadRequest, Field: "message", Text: err.Error()}
+	}
+	if l.worker != "" {
+		l.server.texts.TakeFromSession(l.worker, message)
 	}
 	return message, nil
 }

@@ -32,6 +32,7 @@ import (
 	"github.com/weir-project/weir/api/internal/replication/verification"
 	"github.com/weir-project/weir/api/internal/wallclocks"
 	"github.com/weir-project/weir/api/internal/watch"
+	"github.com/weir-project/weir/api/internal/workertext"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
@@ -92,6 +93,7 @@ type Server struct {
 	quotas       *quota.Table
 	certificates *identity.Store // nil without TLS
 	rejections   rejections.Table
+	texts        workertext.Store
 	teams        quota.Teams
 	audit        *audit.Log
 	clocks       *wallclocks.Clocks

@@ -613,15 +613,17 @@ type Shard struct {
 	Failures uint32 `protobuf:"varint,6,opt,name=failures,proto3" json:"failures,omitempty"`
 	// A fatal error or a request has stopped the shard until ResumeGroup.
 	Parked bool `protobuf:"varint,7,opt,name=parked,proto3" json:"parked,omitempty"`
-	// Stable reason code and description of that error, of the last failure, or else of a stall that its worker reports.
+	// Stable reason code and description of that error, of the last failure, or else of a stall that its worker reports. Only a
+	// caller who may administer the group gets the worker's own words, and only from the leader.
 	Reason string `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
 	Detail string `protobuf:"bytes,9,opt,name=detail,proto3" json:"detail,omitempty"`
 	// The load that its worker has counted under the token. Only the leader knows it.
 	Load uint64 `protobuf:"varint,10,opt,name=load,proto3" json:"load,omitempty"`
 	// The shard counts toward Group.running. One in the phase RUNNING does not, for example, if its worker has fallen silent.
 	Working bool `protobuf:"varint,11,opt,name=working,proto3" json:"working,omitempty"`
-	// The parts of detail: the error itself, and the last lines that a command of weir run has written to standard error.
-	Error  string `protobuf:"bytes,12,opt,name=error,proto3" json:"error,omitempty"`
+	// The same as detail.
+	Error string `protobuf:"bytes,12,opt,name=error,proto3" json:"error,omitempty"`
+	// Always empty. Servers up to release 0.6.0 set it to the end of the standard error of a command of weir run.
 	Output string `protobuf:"bytes,13,opt,name=output,proto3" json:"output,omitempty"`
 	// When the shard entered its phase, in Unix milliseconds; for display only.
 	SinceUnixMs int64 `protobuf:"varint,14,opt,name=since_unix_ms,json=sinceUnixMs,proto3" json:"since_unix_ms,omitempty"`

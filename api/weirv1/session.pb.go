@@ -1534,9 +1534,9 @@ type PlacementReport struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Placement *PlacementPosition     `protobuf:"bytes,1,opt,name=placement,proto3" json:"placement,omitempty"`
 	What      ReportKind             `protobuf:"varint,2,opt,name=what,proto3,enum=weir.v1.ReportKind" json:"what,omitempty"`
-	// Stable reason code of a failure.
+	// Stable reason code of a failure. For a shard, a code that the servers do not know becomes HANDLER_FAILED, and a part of the description.
 	Reason string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
-	// Human-readable description.
+	// Human-readable description. That of a shard is kept only in the leader's memory, so a worker should also log it.
 	Detail string `protobuf:"bytes,4,opt,name=detail,proto3" json:"detail,omitempty"`
 	// The failure is not retryable, so the changefeed fails with this reason, or the shard is parked.
 	Fatal bool `protobuf:"varint,5,opt,name=fatal,proto3" json:"fatal,omitempty"`

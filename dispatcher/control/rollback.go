@@ -20,16 +20,10 @@ func (r *leaderTerm) storable(m *session.Report, from fsm.Incarnation) []fsm.Pla
 	reports := slices.Clone(m.Reports) // a stream within the process shares them with the node
 	for i := range reports {
 		report := &reports[i]
-		failure := m.Failures[reported(report).Pair]
-		if report.Reason == reasonFenced && failure.NewerToken == 0 {
-			token, _ := fsm.ParseToken(advice.NewerToken(report.Detail)) // 0 if the node names none
-			failure.NewerToken = fsm.Epoch(token)
-		}
-		if failure.Parts.Summary != "" {
-			report.Detail = failure.Parts.Fit().String()
-		}
+		var newerToken fsm.Epoch
+		report.Detail, newerToken = m.FailureOf(report)
 		if report.Reason == reasonFenced {
-			explainRollback(report, failure.NewerToken, r.fresh(), from)
+			explainRollback(report, newerToken, r.fresh(), from)
 		}
 	}
 	return reports

@@ -148,6 +148,19 @@ func (r *Report) AddFailure(pair Pair, f Failure) {
 	r.Failures[pair] = f
 }
 
+// FailureOf returns the description of one of the reports in one line, and the newer token that has fenced its placement, or 0.
+func (r *Report) FailureOf(report *fsm.PlacementReport) (detail string, newerToken fsm.Epoch) {
+	failure := r.Failures[Pair{Dispatcher: report.Dispatcher, Epoch: report.Epoch}]
+	if report.Reason == "FENCED" && failure.NewerToken == 0 {
+		token, _ := fsm.ParseToken(advice.NewerToken(report.Detail)) // 0 if the node names none
+		failure.NewerToken = fsm.Epoch(token)
+	}
+	if failure.Parts.Summary != "" {
+		return failure.Parts.Fit().String(), failure.NewerToken
+	}
+	return report.Detail, failure.NewerToken
+}
+
 // Explanation is a message for people in parts, which are all strings:
 //
 //   - Summary says what has happened, in one line.

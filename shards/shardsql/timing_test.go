@@ -454,9 +454,9 @@ func TestStallThatEndsBetweenSessionsIsWithdrawn(t *testing.T) {
 			})
 		})
 		shard := <-owned
-		shard.SetStall(t, "BUSY", "by the test", 0)
+		shard.SetStall(t, "SHARD_DATABASE_WAIT", "by the test", 0)
 		time.Sleep(2500 * time.Millisecond)
-		require.Regexp(t, "^stalled BUSY", s.health(t))
+		require.Regexp(t, "^stalled SHARD_DATABASE_WAIT", s.health(t))
 		for range len(conns) {
 			require.NoError(t, (<-conns).Close())
 		}

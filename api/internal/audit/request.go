@@ -75,6 +75,8 @@ func (d *description) value(path string, f protoreflect.FieldDescriptor, v proto
 	case d.Len() > d.size.request:
 	case f.Kind() == protoreflect.BytesKind, f.Message() != nil && f.Message().Name() == "Key": // the keys of a user's rows
 		d.text(path, redact.Placeholder)
+	case f.ContainingMessage().Name() == "ReportExitRequest" && (f.Name() == "cause" || f.Name() == "shard"): // a worker's text
+		d.text(path, redact.Placeholder)
 	case f.Message() != nil:
 		d.message(path+".", v.Message())
 	case f.Enum() != nil && f.Enum().Values().ByNumber(v.Enum()) != nil:

@@ -23,7 +23,7 @@ const (
 	nameBytes = 512
 	lineBytes = 4 << 10
 	keyBytes  = 256 << 10
-	// workerTextBytes is the length that the state keeps of a failure. The leader holds that much for each stalled shard.
+	// workerTextBytes is the length that the leader keeps of a shard's failure or stall.
 	workerTextBytes = 1 << 10
 
 	shortList = 1 << 10

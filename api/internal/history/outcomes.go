@@ -10,7 +10,6 @@ import (
 	"github.com/weir-project/weir/dispatcher/scheduler"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
-	"github.com/weir-project/weir/internal/groups/grouphealth"
 )
 
 // outcomesOf returns the events of the placements, operators and barriers that have ended in a range of entries. The state
@@ -78,7 +77,7 @@ func describeFailure(view *fsm.View, id fsm.TableID, p *fsm.PlacementRecord) *ev
 	case feed.IsGroup():
 		e.Group, e.Table = feed.Name, table.Name
 		subject = "Shard " + table.Name + " of group " + feed.Name
-		e.Cause, e.NextStep = advice.Sentence(grouphealth.DescribeFailure(fsm.DisplayText(cmp.Or(p.Detail, p.Reason)))), ""
+		e.Cause, e.NextStep = advice.Sentence(fsm.DisplayText(cmp.Or(p.Detail, p.Reason))), ""
 	case table.Trigger:
 		e.Changefeed = feed.Name
 		subject = "The trigger of changefeed " + feed.Name

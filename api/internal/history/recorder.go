@@ -32,6 +32,8 @@ type Source interface {
 	// Concerns and Samples are called only on the leader.
 	Concerns(ctx context.Context, view *fsm.View) []*weirv1.Concern
 	Samples(ctx context.Context, view *fsm.View) []Sample
+	// Expand replaces the references to workers' text, so that an event keeps the text beyond the leader's memory.
+	Expand(cause string) string
 	// Peers returns the other members.
 	Peers() map[fsm.ServerID]weirv1.HistoryClient
 	// DiskLow reports whether the remaining disk space must be left to the Raft log.
@@ -200,8 +202,16 @@ func (r *Recorder) submit(to laneID, events ...*event) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, e := range events {
-		r.lanes[to].add(e)
+		r.add(to, e)
 	}
+}
+
+// add queues an event. r.mu must be held.
+func (r *Recorder) add(to laneID, e *event) {
+	if mayQuoteWorker(e) {
+		e.Cause = r.source.Expand(e.GetCause())
+	}
+	r.lanes[to].add(e)
 }
 
 // collect stores the events that are due. On the leader, it first derives those of the entries that no leader has covered.
@@ -217,7 +227,7 @@ func (r *Recorder) collect() {
 		events = append(events, outcomesOf(view, times)...)
 		slices.SortStableFunc(events, func(a, b routedEvent) int { return cmp.Compare(a.GetIndex(), b.GetIndex()) })
 		for _, e := range events {
-			r.lanes[e.lane].add(e.event)
+			r.add(e.lane, e.event)
 		}
 		r.derived = view.Meta().Index
 	}

@@ -45,6 +45,7 @@ func newRig(t testing.TB) *rig {
 
 func (r *rig) Local() (*fsm.View, time.Duration, bool)               { return r.state.View(), 0, true }
 func (r *rig) Contact() (bool, time.Duration)                        { return true, 0 }
+func (*rig) Expand(cause string) string                              { return cause }
 func (r *rig) AppliedIndex() uint64                                  { return r.state.Meta().Index }
 func (r *rig) Concerns(context.Context, *fsm.View) []*weirv1.Concern { return r.current }
 func (r *rig) Samples(context.Context, *fsm.View) []Sample           { return nil }

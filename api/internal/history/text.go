@@ -7,6 +7,7 @@ import (
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/errorcodes"
 	"github.com/weir-project/weir/internal/base/redact"
 )
 
@@ -33,6 +34,26 @@ func cleanEvent(e *event) {
 	}
 	for _, name := range []*string{&e.Reason, &e.By, &e.Changefeed, &e.Group, &e.Table, &e.Node, &e.Server} {
 		*name = truncate(*name, maxName)
+	}
+}
+
+// mayQuoteWorker reports whether an event is about a problem of a group. The event of a shard that no longer exists names only its worker.
+func mayQuoteWorker(e *event) bool {
+	return e.GetReason() != "" && (e.GetGroup() != "" || fsm.NodeName(e.GetNode()).IsWorker())
+}
+
+// RemoveWorkerText prepares an event for a caller who may not see the text of its group's workers. Nothing marks that text in the
+// events of earlier releases, so the whole cause goes, and the next step that they have parsed from a failure.
+func RemoveWorkerText(e *event) {
+	if !mayQuoteWorker(e) {
+		return
+	}
+	e.Cause = ""
+	if e.GetKind() == kindFailure {
+		e.NextStep = ""
+	}
+	if !errorcodes.Known(e.GetReason()) {
+		e.Reason = fsm.EndedByHandler
 	}
 }
 

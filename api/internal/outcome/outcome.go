@@ -142,6 +142,8 @@ const (
 	MetaCluster = "weir-cluster-bin"
 	// MetaSecondCluster describes a server of another cluster that the caller has met, as ADDRESS, a space, and that cluster's id.
 	MetaSecondCluster = "weir-second-cluster-bin"
+	// MetaWithoutWorkerText, with any value, asks for a response without the error messages of workers, as a reader would get it.
+	MetaWithoutWorkerText = "weir-without-worker-text"
 	// MetaSession is the header of an accepted session; its value is MetaSessionAccepted.
 	MetaSession         = "weir-session"
 	MetaSessionAccepted = "accepted"

@@ -75,6 +75,9 @@ func exitCause(view *fsm.View, r *fsm.PlacementRecord) string {
 
 // Operator renders a running or finished operator.
 func Operator(view *fsm.View, o fsm.Operator) *weirv1.Operator {
+	if view.Meta().Level < fsm.Level8 { // a watch or a list of entries can replay such a state long after the upgrade
+		o = o.WithoutWorkerText()
+	}
 	row := &weirv1.Operator{
 		Id: uint64(o.ID), Kind: weirv1.OperatorKind(o.Kind), Dispatcher: uint64(o.Dispatcher), Changefeed: o.Changefeed,
 		Table: o.Table, From: string(o.From), FromIncarnation: uint64(o.FromIncarnation), To: string(o.To),

@@ -50,7 +50,7 @@ func Shard(view *fsm.View, t fsm.Table, d fsm.Dispatcher) *weirv1.Shard {
 // SetProblem sets what keeps a shard from working.
 func SetProblem(shard *weirv1.Shard, reason, detail string) {
 	shard.Reason, shard.Detail = ValidText(reason), ValidText(detail)
-	shard.Error, shard.Output = grouphealth.SplitFailure(shard.GetDetail())
+	shard.Error = shard.GetDetail()
 }
 
 // Owner renders the route to a shard. A worker that is starting or stopping the shard would reject a request, so it is not named.

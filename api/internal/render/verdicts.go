@@ -11,6 +11,9 @@ import (
 
 // Verdict renders a verdict, with those of its items if the request was a batch.
 func Verdict(view *fsm.View, v fsm.Verdict) *weirv1.Verdict {
+	if view.Meta().Level < fsm.Level8 { // a list of entries or a dry run can reach such a state long after the upgrade
+		v = v.WithoutWorkerText()
+	}
 	out := unexplainedVerdict(view, v)
 	if !v.OK() {
 		outcome.AddExplanation(out.GetFacts(), out.GetReason(), (&apierror.RejectedError{Verdict: v, View: view}).Parts())

@@ -236,7 +236,14 @@ func lifecycle[R any, K comparable](
 
 func operatorChanges(d fsm.Diff, yield func(*change) bool) bool {
 	key := func(op *fsm.Operator) fsm.OpID { return op.ID }
-	return lifecycle(d, d.Operators(), d.FinishedOperators(), key, func(typ weirv1.ChangeType, op fsm.Operator, view *fsm.View) bool {
+	finished := func(yield func(fsm.Delta[fsm.Operator]) bool) {
+		for delta := range d.FinishedOperators() {
+			if !delta.Existed && !yield(delta) { // an upgrade can rewrite the record of an operator that has ended long ago
+				return
+			}
+		}
+	}
+	return lifecycle(d, d.Operators(), finished, key, func(typ weirv1.ChangeType, op fsm.Operator, view *fsm.View) bool {
 		about := subject{
 			kind: weirv1.ObjectKind_OBJECT_KIND_OPERATOR, changefeed: op.Changefeed, nodes: []fsm.NodeName{op.From, op.To},
 			dispatchers: slices.Concat([]fsm.DispatcherID{op.Dispatcher}, op.Sources, op.Made), operators: [2]fsm.OpID{op.ID},

@@ -139,8 +139,12 @@ func commandSubject(command fsm.Command, f *fsm.Facts) *subject {
 
 func describeCommand(view *fsm.View, p *fsm.Proposal, v fsm.Verdict) *weirv1.LogCommand {
 	v.Items = nil
+	command := p.Command
+	if view.Meta().Level < fsm.Level8 {
+		command = fsm.WithoutWorkerText(command)
+	}
 	out := &weirv1.LogCommand{
-		Kind: p.Command.Kind().String(), Fields: commandtext.Fields(p.Command, maxFieldItems), By: render.ValidText(p.By),
+		Kind: p.Command.Kind().String(), Fields: commandtext.Fields(command, maxFieldItems), By: render.ValidText(p.By),
 		RequestId: render.ValidText(string(p.Request)), WallMs: p.WallMS, Verdict: render.Verdict(view, v),
 	}
 	for i, field := range out.GetFields() {

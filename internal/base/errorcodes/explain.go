@@ -3,8 +3,8 @@ package errorcodes
 import (
 	"cmp"
 	"regexp"
-	"slices"
 	"strings"
+	"sync"
 
 	"github.com/weir-project/weir/internal/base/advice"
 )
@@ -34,14 +34,26 @@ func sentence(clause string) string {
 	return text
 }
 
-// remedy returns the catalog's remedy as plain text, or "" for an unknown reason.
-func remedy(reason string) string {
+// remedies has an element for each code of the catalog.
+//
+//nolint:gochecknoglobals // built once, and read-only
+var remedies = sync.OnceValue(func() map[string]string {
+	all := map[string]string{}
 	for _, s := range catalog {
 		for _, e := range s.entries {
-			if strings.Contains(e.codes, reason) && slices.Contains(strings.Fields(e.codes), reason) {
-				return link.ReplaceAllString(e.remedy, "$1 (docs/$2)")
+			for code := range strings.FieldsSeq(e.codes) {
+				all[code] = cmp.Or(all[code], e.remedy)
 			}
 		}
 	}
-	return ""
+	return all
+})
+
+// Known reports whether the catalog has a reason code.
+func Known(reason string) bool {
+	_, known := remedies()[reason]
+	return known
 }
+
+// remedy returns the catalog's remedy as plain text, or "" for an unknown reason.
+func remedy(reason string) string { return link.ReplaceAllString(remedies()[reason], "$1 (docs/$2)") }

@@ -192,27 +192,15 @@ func (e *Evaluator) summarize(affected int, c *census, condition string) string 
 
 func (e *Evaluator) failureCause(t *tally) string {
 	reason, detail := lastFailure(e.View, t.table, t.row)
-	return "Shard " + t.table.Name + " has failed: " + DescribeFailure(cmp.Or(detail, reason))
+	return "Shard " + t.table.Name + " has failed: " + endSentence(cmp.Or(detail, reason))
 }
 
 func (e *Evaluator) shardCommand(verb string, t *tally) string {
 	return "weir group " + verb + " " + fsm.GroupArguments(e.group.Name, t.table.Name)
 }
 
-// SplitFailure returns the parts of a shard's stored failure. A worker sends the output of a failed command as the cause.
-func SplitFailure(detail string) (failure, output string) {
-	m := advice.Parse(detail)
-	return advice.With(strings.TrimSuffix(m.Summary, "."), m.NextStep).Line(), m.Cause
-}
-
-// DescribeFailure returns a shard's stored failure as the end of a sentence, followed by its output.
-func DescribeFailure(detail string) string {
-	failure, output := SplitFailure(detail)
-	if output == "" {
-		return failure + "."
-	}
-	return failure + ". Output: " + output
-}
+// endSentence returns a failure as the end of a sentence.
+func endSentence(detail string) string { return strings.TrimSuffix(detail, ".") + "." }
 
 func joinPresent(parts ...string) string {
 	return strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), ": ")
@@ -284,7 +272,7 @@ func (e *Evaluator) suspectWorkers() (Finding, bool) {
 		count++
 		if count == 1 {
 			first, f.SinceMS = joinPresent(string(s.Node), s.Reason, fsm.DisplayText(s.Detail)), s.LastMS
-			f.Cause = "Shards fail on worker " + string(s.Node) + ": " + DescribeFailure(cmp.Or(fsm.DisplayText(s.Detail), s.Reason))
+			f.Cause = "Shards fail on worker " + string(s.Node) + ": " + endSentence(cmp.Or(fsm.DisplayText(s.Detail), s.Reason))
 		}
 	}
 	f.Summary = fmt.Sprintf("Group %s cannot use %d of its %d workers.", e.group.Name, count, len(e.workers))

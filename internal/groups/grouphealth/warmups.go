@@ -43,7 +43,7 @@ func (e *Evaluator) describeWarmUp(f *fsm.WarmUpFailure) Finding {
 	return Finding{
 		Reason: ReasonWarmUpFailing, SinceMS: f.AtMS, Command: "weir group resume " + e.group.Name,
 		Summary:  fmt.Sprintf("Group %s cannot %s, because a warm-up fails.", e.group.Name, blocked),
-		Cause:    fmt.Sprintf("Worker %s could not warm up for shard %s: %s", f.Node, f.Work, DescribeFailure(detail)),
+		Cause:    fmt.Sprintf("Worker %s could not warm up for shard %s: %s", f.Node, f.Work, endSentence(detail)),
 		Detail:   joinPresent(fmt.Sprintf("failed warm-ups in a row: %d; the latest was for shard %s on %s", f.Attempts, f.Work, f.Node), f.Reason, detail),
 		NextStep: remedy + next + " Weir retries with backoff, or at once if you resume the group.",
 	}

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/cmd/weir/internal/bundle"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/internal/base/identity"
@@ -74,8 +75,8 @@ func (c *debugBundle) Run(x *call) error {
 	if len(b.row.Missing) > 0 {
 		x.note("weir: could not collect %s; errors.txt in the archive has the causes", strings.Join(b.row.Missing, ", "))
 	}
-	return x.printLine("Wrote %d files to %s. Passwords and keys are removed, but names of hosts and tables are not,\n"+
-		"and database errors may quote rows. Read the files before you share them.", b.row.Files, c.File)
+	return x.printLine("Wrote %d files to %s. Passwords, keys and the messages of workers are removed, but names of hosts and tables are not,\n"+
+		"and the errors of changefeeds may quote rows. Read the files before you share them.", b.row.Files, c.File)
 }
 
 // collection is a bundle in the making.
@@ -178,7 +179,7 @@ func (b *collection) query(stale bool, command ...string) (string, error) {
 	var stdout, stderr strings.Builder
 	env := b.x.env
 	env.Stdout, env.Stderr, env.Terminal = &stdout, &stderr, false
-	if code := Run(b.x, env, slices.Concat(flags, command)); code != 0 {
+	if code := Run(client.WithoutWorkerText(b.x), env, slices.Concat(flags, command)); code != 0 {
 		return stdout.String(), fmt.Errorf("exit code %d: %s", code, strings.TrimSpace(stderr.String()))
 	}
 	return stdout.String(), nil

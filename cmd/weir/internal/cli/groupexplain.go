@@ -78,7 +78,6 @@ func shardSummary(group string, s *weirv1.Shard, now time.Time) [][2]string {
 	}
 	facts = append(facts, [2]string{"problem", row.Reason + ": " + cmp.Or(row.Error, row.Detail)})
 	return append(facts, presentFacts([][2]string{
-		{"output", row.Output},
 		{"failures", unlessZero(uint64(row.Failures))},
 		{"next attempt", show.Clock(s.GetNextAttemptUnixMs(), now)},
 	}...)...)

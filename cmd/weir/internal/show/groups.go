@@ -127,7 +127,7 @@ type Shard struct {
 	Parked     bool   `json:"parked"`
 	Reason     string `json:"reason"`
 	Detail     string `json:"detail"`
-	// Error and Output are the parts of Detail. Since and NextAttempt are in RFC 3339 format.
+	// Error repeats Detail, and only servers up to release 0.6.0 send an Output. Since and NextAttempt are in RFC 3339 format.
 	Error        string `json:"error,omitempty"`
 	Output       string `json:"output,omitempty"`
 	Since        string `json:"since,omitempty"`
