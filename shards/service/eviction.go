@@ -160,8 +160,8 @@ func (t *keyTable[V]) evictFree(ctx context.Context) (int, error) {
 	group.SetLimit(evictAtOnce)
 	for _, e := range t.awaitingEviction() {
 		group.Go(func() error {
-			if ctx.Err() != nil || !e.turns.TryAcquire(exclusive) {
-				return nil
+			if err := ctx.Err(); err != nil || !e.turns.TryAcquire(exclusive) {
+				return err
 			}
 			tried.Add(1)
 			return t.evict(ctx, e)

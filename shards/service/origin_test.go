@@ -14,7 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
@@ -36,7 +35,7 @@ func tlsAs(t *testing.T, name string) *tls.Config {
 	require.NoError(t, err)
 	return &tls.Config{
 		Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: private}}, ClientAuth: tls.RequestClientCert,
-		InsecureSkipVerify: true, //nolint:gosec // the tests are about what a handler sees
+		InsecureSkipVerify: true,
 	}
 }
 
@@ -177,7 +176,10 @@ func TestAHijackedConnectionHidesTheForwarderToo(t *testing.T) {
 	inWorldOf(t, "http", 1, func(t *testing.T, w *world) {
 		w.handler = func(_ *member, out http.ResponseWriter, _ *http.Request) {
 			conn, _, err := http.NewResponseController(out).Hijack()
-			assert.NoError(t, err)
+			if err != nil {
+				t.Error(err)
+				return
+			}
 			_, _ = fmt.Fprintf(conn, "HTTP/1.1 400 Bad Request\r\nContent-Length: 0\r\nSeen: %s\r\n\r\n", identity(conn.RemoteAddr().String(), nil))
 			_ = conn.Close()
 		}

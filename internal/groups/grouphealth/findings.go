@@ -28,23 +28,11 @@ const (
 
 // findings describes a group's problems. A group's name never needs quoting in a command.
 func (e *Evaluator) findings(c *census) []Finding {
-	var all []Finding
-	add := func(f Finding, escalateAfterMS uint64) {
-		if open, recorded := e.openFor(f.Reason); recorded {
-			f.SinceMS = min(f.SinceMS, e.before(open))
-		}
-		f.NeedsAction = f.NeedsAction || (escalateAfterMS > 0 && e.meta.TimeMS-f.SinceMS >= escalateAfterMS)
-		all = append(all, f)
-	}
 	if e.group.Status == fsm.ChangefeedIsPaused {
-		if c.stalled.count > 0 {
-			add(e.stalled(c), patienceMS)
-		}
-		if f, found := e.failedFlush(); found {
-			add(f, 0)
-		}
-		return append(all, e.paused())
+		return e.pausedFindings(c)
 	}
+	var all []Finding
+	add := func(f Finding, escalateAfterMS uint64) { all = append(all, e.escalate(f, escalateAfterMS)) }
 	available := e.countWorkers(func(w *worker) bool { return !w.Draining }) > 0
 	switch waiting := c.unowned.count + c.failing.count + c.quarantined; {
 	case waiting > 0 && !available:
@@ -103,6 +91,28 @@ func (e *Evaluator) findings(c *census) []Finding {
 		add(f, 0)
 	}
 	return all
+}
+
+// escalate makes a finding require action once it has lasted for afterMS, unless that is zero.
+func (e *Evaluator) escalate(f Finding, afterMS uint64) Finding {
+	if open, recorded := e.openFor(f.Reason); recorded {
+		f.SinceMS = min(f.SinceMS, e.before(open))
+	}
+	f.NeedsAction = f.NeedsAction || (afterMS > 0 && e.meta.TimeMS-f.SinceMS >= afterMS)
+	return f
+}
+
+// pausedFindings leaves out the shards that do not work, as none should. State that is not saved yet, or was lost, still matters.
+func (e *Evaluator) pausedFindings(c *census) (all []Finding) {
+	if c.stalled.count > 0 {
+		f := e.stalled(c)
+		f.Shard = c.stalled.table.Name
+		all = append(all, e.escalate(f, patienceMS))
+	}
+	if f, found := e.failedFlush(); found {
+		all = append(all, e.escalate(f, 0))
+	}
+	return append(all, e.paused())
 }
 
 func (e *Evaluator) paused() Finding {

@@ -31,7 +31,7 @@ func (s *Shard) Lasting() context.Context { return *s.grace.lasting.Load() }
 
 // beginLasting gives later calls a new limit. Those that are under way keep theirs.
 func (s *Shard) beginLasting() (end context.CancelFunc) {
-	lasting, end := context.WithCancel(s.owned) //nolint:gosec // the caller or the end of the ownership cancels it
+	lasting, end := context.WithCancel(s.owned)
 	s.grace.lasting.Store(&lasting)
 	return end
 }
