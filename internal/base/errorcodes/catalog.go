@@ -448,8 +448,8 @@ var catalog = []section{
 		{"SHARD_STALLED", "A shard's owner reports that it is blocked or lags.", "Remove the cause that `weir group shards` shows."},
 		{
 			"SHARD_ERRORS_CAUGHT",
-			"A Python worker warns of a shard that still works: a session has left writes uncommitted, or transactions keep outlasting their " +
-				"idle timeout. Release 0.5.0 also reports errors that a handler has caught.",
+			"A Python worker warns of a shard that still works: transactions keep outlasting their idle timeout, or a session's " +
+				"`after_commit` listeners may have seen a later state. Release 0.5.0 also reports errors that a handler has caught.",
 			"Do what the message says.",
 		},
 		{"SHARD_FAILING", "A shard keeps failing, and is retried every few seconds.", "Fix the error that `weir group shards` shows."},
@@ -631,8 +631,9 @@ var catalog = []section{
 		},
 		{
 			"SHARD_TX_ROLLED_BACK",
-			"A function ignored the error with which the database ended its transaction, or a Python block tried to end it.",
-			"Return the errors of statements from the function, and neither commit nor roll back in it.",
+			"A function ignored the error with which the database ended its transaction, or a Python block tried to end it. " +
+				"A SQLAlchemy session may also have ended with uncommitted writes.",
+			"Return the errors of statements from the function, and neither commit nor roll back in it. End a session with `commit()` or `rollback()`.",
 		},
 		{
 			"SHARD_TX_ENDED",
