@@ -14,6 +14,15 @@ import (
 
 var cursorName = regexp.MustCompile(`^[A-Za-z0-9_.-]{1,64}$`)
 
+// Events names the table that a cursor reads, and the column by which its events are ordered. Spell both as the database stores them,
+// without quotes.
+type Events struct {
+	// Table may have a schema, as in "billing.events".
+	Table string
+	// Column has an integer, which is the leading part of each [Position].
+	Column string
+}
+
 // Consume is [Poll] with a cursor, which commits together with fn's work. fn reads a batch of the shard's events after [Cursor.After],
 // and handles those for which [Cursor.Take] returns true. Each event is then handled in exactly one committed transaction, whatever
 // splits, merges and restores occur. The taken events count as the shard's load.
@@ -22,15 +31,21 @@ var cursorName = regexp.MustCompile(`^[A-Za-z0-9_.-]{1,64}$`)
 // SHARD_CURSOR_LOST instead of starting over. No event may become visible after one with a higher position, which an ordinary
 // auto-increment id does not ensure; docs/shards/cursors.md has queries that do.
 func Consume(
-	ctx context.Context, db *sql.DB, s *shards.Shard, name string, fn func(context.Context, *sql.Tx, *Cursor) error, options ...Option,
+	ctx context.Context, db *sql.DB, s *shards.Shard, name string, events Events, fn func(context.Context, *sql.Tx, *Cursor) error,
+	options ...Option,
 ) error {
-	return standardPool(db).Consume(ctx, s, name, fn, options...)
+	return standardPool(db).Consume(ctx, s, name, events, fn, options...)
 }
 
 // Consume is the function [Consume] for the pool's transactions.
-func (p *Pool[T]) Consume(ctx context.Context, s *shards.Shard, name string, fn func(context.Context, T, *Cursor) error, options ...Option) error {
+func (p *Pool[T]) Consume(
+	ctx context.Context, s *shards.Shard, name string, events Events, fn func(context.Context, T, *Cursor) error, options ...Option,
+) error {
 	if !cursorName.MatchString(name) {
 		return fmt.Errorf("%w: %q cannot name a cursor; use 1 to 64 letters, digits, dots, hyphens or underscores", errCursorMisused, name)
+	}
+	if events.Table == "" || events.Column == "" {
+		return fmt.Errorf(`%w: name the table of events and its column of ids, as in shardsql.Events{Table: "events", Column: "id"}`, errCursorMisused)
 	}
 	c := consumer[T]{pool: p, shard: s, name: name, fn: fn, options: options}
 	return repeat(ctx, s, options, c.step)

@@ -118,7 +118,7 @@ func TestACursorThatCannotAdvanceBacksOff(t *testing.T) {
 		require.NoError(t, r.consumeUpTo(1, owned[0]))
 		r.exec("CREATE TRIGGER hide BEFORE UPDATE ON weir_shard_cursor BEGIN SELECT RAISE(IGNORE); END") // as row-level security does
 		began, calls := time.Now(), 0
-		err := shardsql.Consume(t.Context(), r.db, owned[0], "c", func(_ context.Context, _ *sql.Tx, c *shardsql.Cursor) error {
+		err := shardsql.Consume(t.Context(), r.db, owned[0], "c", madeUp, func(_ context.Context, _ *sql.Tx, c *shardsql.Cursor) error {
 			c.Take(0, shardsql.Position{ID: 2})
 			calls++
 			if calls == 7 {

@@ -23,12 +23,15 @@ import (
 var (
 	cursorTargets = []target{sqliteFile, postgres15, pooled, mysql8, mariadb}
 
+	// madeUp is the table for tests that invent their events.
+	madeUp = shardsql.Events{Table: "made_up", Column: "id"}
+
 	errConsumed = errors.New("the test has ended the consumer")
 )
 
 // consume runs until fn returns an error, which rolls its last transaction back.
 func (r *rig) consume(db *sql.DB, s *shards.Shard, fn func(*sql.Tx, *shardsql.Cursor) error, options ...shardsql.Option) error {
-	err := shardsql.Consume(r.t.Context(), db, s, "c", func(_ context.Context, tx *sql.Tx, c *shardsql.Cursor) error { return fn(tx, c) }, options...)
+	err := shardsql.Consume(r.t.Context(), db, s, "c", madeUp, func(_ context.Context, tx *sql.Tx, c *shardsql.Cursor) error { return fn(tx, c) }, options...)
 	if errors.Is(err, errConsumed) {
 		return nil
 	}
@@ -111,7 +114,7 @@ func TestCursorOnNativePgxFollowsADatabaseThatHasGoneBack(t *testing.T) {
 		defer native.Close()
 		owned, _ := r.own("w", 1)
 		rewound := false
-		err = shardsql.Pgx(r.db, native.Begin).Consume(t.Context(), owned[0], "c", func(ctx context.Context, tx pgx.Tx, c *shardsql.Cursor) error {
+		err = shardsql.Pgx(r.db, native.Begin).Consume(t.Context(), owned[0], "c", madeUp, func(ctx context.Context, tx pgx.Tx, c *shardsql.Cursor) error {
 			if c.After().ID == 20 && !rewound {
 				rewound = true
 				_, err := r.db.ExecContext(ctx, "DELETE FROM writes WHERE token > 7; UPDATE weir_shard_cursor SET last_id = 7")
@@ -146,7 +149,7 @@ func TestCursorMisuseCommitsNothing(t *testing.T) {
 			require.Zero(t, r.writes(), name)
 			require.Panics(t, func() { kept.Take(0, shardsql.Position{ID: 9}) })
 		}
-		require.ErrorContains(t, shardsql.Consume(t.Context(), r.db, owned[0], "", nil), "SHARD_CURSOR_MISUSED")
+		require.ErrorContains(t, shardsql.Consume(t.Context(), r.db, owned[0], "", madeUp, nil), "SHARD_CURSOR_MISUSED")
 	})
 }
 

@@ -112,19 +112,20 @@ func soakWorker(name, port string) error {
 		files := shards.TLSFiles{CA: "tls/ca.crt", Cert: "tls/" + group + ".worker.crt", Key: "tls/" + group + ".worker.key"}
 		return shards.Config{Group: group, Count: count, Resizable: count > 0, Name: name, TLS: files}
 	}
+	events := shardsql.Events{Table: "events", Column: "id"}
 	workers, ctx := errgroup.WithContext(ctx)
 	if number, _ := strconv.Atoi(port); number != 0 {
 		serveMeasures(number)
 		workers.Go(func() error {
 			return shards.Run(ctx, config("go-tenants", 0), func(ctx context.Context, s *shards.Shard) error {
 				idle := func(context.Context, *sql.Tx, *shardsql.Cursor) error { return nil }
-				return shardsql.Consume(ctx, db, s, "soak", idle, shardsql.PollInterval(5*time.Second))
+				return shardsql.Consume(ctx, db, s, "soak", events, idle, shardsql.PollInterval(5*time.Second))
 			})
 		})
 	}
 	workers.Go(func() error {
 		return shards.Run(ctx, config("go", 64), func(ctx context.Context, s *shards.Shard) error {
-			return shardsql.Consume(ctx, db, s, "soak", func(ctx context.Context, tx *sql.Tx, cursor *shardsql.Cursor) error {
+			return shardsql.Consume(ctx, db, s, "soak", events, func(ctx context.Context, tx *sql.Tx, cursor *shardsql.Cursor) error {
 				return handleBatch(ctx, tx, s.Keys(), cursor)
 			}, shardsql.PollInterval(2*time.Second))
 		})

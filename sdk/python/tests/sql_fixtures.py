@@ -135,6 +135,12 @@ class Store:
     def shard(self, *args, **kwargs):
         return made_up_shard(self.group, *args, **kwargs)
 
+    def made_up_events(self):
+        """Returns the arguments of `consume` for a test that invents its events. All are below the table's one id."""
+        table = f"e{self.group}"
+        self.plain(f"CREATE TABLE IF NOT EXISTS {table} AS SELECT 1000000 AS id")
+        return {"table": table, "column": "id"}
+
     def insert(self, value):
         return f"INSERT INTO {self.table} VALUES ({value})"
 

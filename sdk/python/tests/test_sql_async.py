@@ -143,7 +143,7 @@ async def test_a_consumer_survives_a_lost_connection(store, kind):
             shard.stopping.set()
 
     async with database(kind, store.address) as db:
-        await db.consume(shard, "c", batch)
+        await db.consume(shard, "c", batch, **store.made_up_events())
     assert (starts, store.values(), shard.load) == ([0, 1, 1], [1, 2], 2)
 
 
@@ -197,7 +197,7 @@ async def test_a_function_of_the_wrong_kind_raises(store):
     for mistake in (
         lambda: store.db.run(shard, step),
         lambda: store.db.poll(shard, lambda cursor: step(cursor.execute(store.insert(1)))),
-        lambda: store.db.consume(shard, "c", step),
+        lambda: store.db.consume(shard, "c", step, **store.made_up_events()),
         lambda: weir.sql.Database(lambda: connect_async("asyncpg", store.address)).run(shard, print),
         lambda: weir.sqlalchemy.Database(async_engine_for("asyncpg", store.address)),
         lambda: weir.sqlalchemy.AsyncDatabase(engine_for("psycopg2", store.connect)),

@@ -33,7 +33,7 @@ def consume_batch(store, shard, last, db=None, then=lambda: None):
         then()
 
     shard.stopping.clear()
-    (db or store.db).consume(shard, "c", batch)
+    (db or store.db).consume(shard, "c", batch, **store.made_up_events())
 
 
 def kill():
@@ -80,7 +80,8 @@ def test_the_first_batch_can_roll_a_session_back(store):
         connection.connection.rollback()
         connection.exec_driver_sql(store.insert(2))
 
-    weir.sqlalchemy.Database(engine_for("sqlite3", store.connect)).consume(shard, "c", batch)
+    db = weir.sqlalchemy.Database(engine_for("sqlite3", store.connect))
+    db.consume(shard, "c", batch, **store.made_up_events())
     assert store.values() == [2]
 
 
@@ -97,7 +98,7 @@ def test_a_rollback_cannot_undo_earlier_events(store):
             connection.connection.rollback()
 
         engine = engine_for("sqlite3", store.connect)
-        weir.sqlalchemy.Database(engine, explicit_commits=False).consume(shard, "c", batch)
+        weir.sqlalchemy.Database(engine, explicit_commits=False).consume(shard, "c", batch, **store.made_up_events())
 
     with pytest.raises(weir.WeirError, match="SHARD_CURSOR_MISUSED"):
         consume(store.shard(1), commits=False)
@@ -122,7 +123,7 @@ def test_the_later_of_two_concurrent_transactions_rolls_back(store):
         consume_batch(store, shard, 2)
 
     shard.stopping.clear()
-    store.db.consume(shard, "c", overtaken)
+    store.db.consume(shard, "c", overtaken, **store.made_up_events())
     assert store.values() == [1, 2]
 
 
@@ -139,7 +140,7 @@ def test_misuse_commits_nothing_even_if_it_is_caught(store, hash, id):
             cursor.take(hash, (0, id))
 
     with pytest.raises(weir.WeirError, match="SHARD_CURSOR_MISUSED"):
-        store.db.consume(shard, "c", batch)
+        store.db.consume(shard, "c", batch, **store.made_up_events())
     assert store.values() == []
 
 
@@ -251,7 +252,7 @@ def test_a_cursor_that_cannot_advance_backs_off(store):
             shard.stopping.set()
 
     shard.stopping.clear()
-    store.db.consume(shard, "c", batch)
+    store.db.consume(shard, "c", batch, **store.made_up_events())
     assert calls[-1] - calls[0] > 0.15, "five pauses, which double from at least 5 ms"
 
 
@@ -273,5 +274,5 @@ def test_a_cursor_notices_that_a_restore_has_rewound_its_predecessors(store, bef
             tx.execute(f"DELETE FROM {store.table}")
             tx.execute(f"UPDATE weir_shard_cursor SET last_id = 0 WHERE group_name = '{store.group}'")
 
-    store.db.consume(heir, "c", batch)
+    store.db.consume(heir, "c", batch, **store.made_up_events())
     assert store.values() == list(range(2, after + 1, 2))

@@ -177,7 +177,8 @@ func polling(db *sql.DB, statements ...string) shards.Handler {
 // consuming takes the events with the given ids in each transaction of shard 2.
 func consuming(db *sql.DB, ids ...int64) shards.Handler {
 	return inShard2(func(ctx context.Context, s *shards.Shard) error {
-		return shardsql.Consume(ctx, db, s, "billing", func(_ context.Context, _ *sql.Tx, cursor *shardsql.Cursor) error {
+		events := shardsql.Events{Table: "events", Column: "id"}
+		return shardsql.Consume(ctx, db, s, "billing", events, func(_ context.Context, _ *sql.Tx, cursor *shardsql.Cursor) error {
 			for _, id := range ids {
 				cursor.Take(2, shardsql.Position{ID: id})
 			}

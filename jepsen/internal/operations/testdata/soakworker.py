@@ -28,11 +28,11 @@ def consume(shard: weir.Shard) -> None:
             if cursor.take(bucket, (0, event)):
                 tx.execute("UPDATE events SET handled = handled + 1 WHERE id = %s", (event,))
 
-    db.consume(shard, "soak", batch, interval=2)
+    db.consume(shard, "soak", batch, interval=2, table="events", column="id")
 
 
 def idle(shard: weir.Shard) -> None:
-    db.consume(shard, "soak", lambda tx, cursor: None, interval=5)
+    db.consume(shard, "soak", lambda tx, cursor: None, interval=5, table="events", column="id")
 
 
 def config(group: str, **settings: Any) -> weir.Config:

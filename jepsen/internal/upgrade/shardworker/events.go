@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"reflect"
 
 	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/shardsql"
@@ -21,6 +22,22 @@ const (
 type event struct {
 	id  int64
 	key uint64
+}
+
+// consume calls shardsql.Consume through reflection, because up to release 0.6.0 that has no parameter for the table.
+func consume(
+	ctx context.Context, db *sql.DB, s *shards.Shard, fn func(context.Context, *sql.Tx, *shardsql.Cursor) error, option shardsql.Option,
+) error {
+	function := reflect.ValueOf(shardsql.Consume)
+	arguments := []reflect.Value{reflect.ValueOf(ctx), reflect.ValueOf(db), reflect.ValueOf(s), reflect.ValueOf("events")}
+	if next := function.Type().In(len(arguments)); next.Kind() == reflect.Struct {
+		events := reflect.New(next).Elem()
+		events.FieldByName("Table").SetString("key_events")
+		events.FieldByName("Column").SetString("id")
+		arguments = append(arguments, events)
+	}
+	err, _ := function.Call(append(arguments, reflect.ValueOf(fn), reflect.ValueOf(option)))[0].Interface().(error)
+	return err
 }
 
 // handleEvents relies on the cursor alone to skip the events that have been handled.

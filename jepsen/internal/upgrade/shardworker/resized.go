@@ -50,7 +50,7 @@ func runResized(ctx context.Context, config Config, name string, at Database) er
 		update := fmt.Sprintf("UPDATE key_writes SET stale = stale + CASE WHEN token > %[1]d THEN 1 ELSE 0 END, token = %[1]d, writes = writes + 1 "+
 			"WHERE k %% %d = %d", s.Token(), s.Keys().Count, s.Keys().Number)
 		if config.Consume {
-			return shardsql.Consume(ctx, db, s, "events", func(ctx context.Context, tx *sql.Tx, cursor *shardsql.Cursor) error {
+			return consume(ctx, db, s, func(ctx context.Context, tx *sql.Tx, cursor *shardsql.Cursor) error {
 				if _, err := tx.ExecContext(ctx, update); err != nil {
 					return err
 				}

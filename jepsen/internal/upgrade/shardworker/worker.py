@@ -3,6 +3,7 @@
 The generator of an archive runs it with the release's package, and the tests with the current one.
 """
 
+import inspect
 import json
 import logging
 import signal
@@ -34,6 +35,8 @@ def connect(database: dict[str, str]) -> Any:
 
 def handler(database: dict[str, str]) -> Callable[[weir.Shard], None]:
     db = weir.sql.Database(lambda: connect(database))
+    takes_table = "table" in inspect.signature(db.consume).parameters  # not up to release 0.6.0
+    events: dict[str, Any] = {"table": "key_events", "column": "id"} if takes_table else {}
 
     def handle(shard: weir.Shard) -> None:
         def write(tx: Any) -> int:
@@ -55,7 +58,7 @@ def handler(database: dict[str, str]) -> Callable[[weir.Shard], None]:
                     tx.execute(f"UPDATE key_events SET handled = handled + 1 WHERE id = {event}")
 
         if config["Consume"]:
-            db.consume(shard, "events", consume, interval=0.5)
+            db.consume(shard, "events", consume, interval=0.5, **events)
         else:
             db.poll(shard, write, interval=0.5)
 

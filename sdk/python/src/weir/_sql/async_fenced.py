@@ -56,11 +56,13 @@ class AsyncFence(Generic[H]):
 
     async def consume(
         self, shard: Shard, name: str, function: Callable[[H, Cursor], Awaitable[object]], interval: float = 1.0,
-        *, wake_on: Waker | None = None,
+        *, table: str, column: str, wake_on: Waker | None = None,
     ) -> None:
         """Is `poll` with a cursor, which commits together with the work; see docs/shards/cursors.md."""
         batch = bridge.blocking(function)
-        await self._call(partial(self._fence.consume, shard, name, batch, interval, wake_on=wake_on))
+        await self._call(
+            partial(self._fence.consume, shard, name, batch, interval, table=table, column=column, wake_on=wake_on),
+        )
 
     async def _call(self, function: Callable[[], T]) -> T:
         await asyncio.sleep(0)  # a cancellation that has waited for the previous transaction arrives here

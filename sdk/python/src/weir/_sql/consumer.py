@@ -31,9 +31,11 @@ class Unreadable(Exception):
 
 
 class Consumer:
-    def __init__(self, name: str) -> None:
+    def __init__(self, name: str, table: str, column: str) -> None:
         if not re.fullmatch(r"[A-Za-z0-9_.-]{1,64}", name):
             raise misused(f"{name!r} cannot name a cursor; use 1 to 64 letters, digits, dots, hyphens or underscores")
+        if not table or not column:
+            raise misused('name the table of events and its column of ids, as in table="events", column="id"')
         self._name = name
         # These rows have no writer while the owner can commit, because its claim has fenced them.
         self._inherited: Inherited | None = None
