@@ -13,6 +13,9 @@ import (
 	"github.com/weir-project/weir/shards/internal/sqlfence"
 )
 
+// readSize is that of pgx's own reads.
+const readSize = 8192
+
 // insertWire rebuilds an authenticated connection around a wire. The simpler hooks would not do: AfterNetConnect hides TLS from the
 // authentication, which turns channel binding off, and some batches bypass the writer of BuildFrontend.
 func insertWire(ctx context.Context, conn *pgconn.PgConn) error {
@@ -31,7 +34,7 @@ func insertWire(ctx context.Context, conn *pgconn.PgConn) error {
 	parts.Conn, parts.Config = w, parts.Config.Copy()
 	// pgx may read from the socket in the background, so the wire has to read through the reader that it is given here.
 	parts.Config.BuildFrontend = func(from io.Reader, to io.Writer) *pgproto3.Frontend {
-		w.responses.server = bufio.NewReader(from)
+		w.responses.server = bufio.NewReaderSize(from, readSize)
 		return build(readerFunc(w.receive), to)
 	}
 	rebuilt, err := pgconn.Construct(parts)

@@ -76,7 +76,9 @@ func (w *wire) write(r request) error {
 }
 
 func (w *wire) withhold(r request) (err error) {
-	w.responses.acknowledge()
+	if err := w.responses.acknowledge(); err != nil {
+		return w.abort(err)
+	}
 	if w.next == drop {
 		return nil
 	}
