@@ -4,15 +4,26 @@ import (
 	"context"
 	"database/sql"
 
+	"gorm.io/driver/postgres"
 	"gorm.io/gorm"
 
 	"github.com/weir-project/weir/shards"
+	"github.com/weir-project/weir/shards/shardpgx"
 	"github.com/weir-project/weir/shards/shardsql"
 )
 
 type order struct {
 	ID   int64
 	Item string
+}
+
+// openGORM replaces gorm.Open(postgres.Open(url)).
+func openGORM(url string) (*gorm.DB, error) {
+	db, err := shardpgx.OpenForGORM(url)
+	if err != nil {
+		return nil, err
+	}
+	return gorm.Open(postgres.New(postgres.Config{Conn: db}))
 }
 
 func fenceGORM(orm *gorm.DB) (*shardsql.Pool[*gorm.DB], error) {

@@ -9,11 +9,6 @@ import (
 	"os/signal"
 	"syscall"
 
-	"github.com/jackc/pgx/v5/pgxpool"
-	"github.com/jackc/pgx/v5/stdlib"
-	"gorm.io/driver/postgres"
-	"gorm.io/gorm"
-
 	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/shardpgx"
 )
@@ -26,11 +21,7 @@ func main() {
 		log.Fatal("set DATABASE_URL to a PostgreSQL database with the tables of schema.sql")
 	}
 	ctx, _ := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	native, err := shardpgx.NewPool(ctx, url)
-	if err != nil {
-		log.Fatal(err)
-	}
-	handler, err := newHandler(native, *useGORM)
+	handler, err := newHandler(ctx, url, *useGORM)
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -39,11 +30,15 @@ func main() {
 	}
 }
 
-func newHandler(native *pgxpool.Pool, useGORM bool) (shards.Handler, error) {
+func newHandler(ctx context.Context, url string, useGORM bool) (shards.Handler, error) {
 	if !useGORM {
+		native, err := shardpgx.NewPool(ctx, url)
+		if err != nil {
+			return nil, err
+		}
 		return pgxArchiver(native), nil
 	}
-	orm, err := gorm.Open(postgres.New(postgres.Config{Conn: stdlib.OpenDBFromPool(native)}))
+	orm, err := openGORM(url)
 	if err != nil {
 		return nil, err
 	}

@@ -22,14 +22,14 @@ import (
 	"github.com/weir-project/weir/shards/shardstest"
 )
 
-// Each worker has a pool of one connection.
+// Each worker has a pool of one connection, except that of the example for GORM.
 func TestArchivers(t *testing.T) {
 	example := func(useGORM bool) func(*testing.T, string) shards.Handler {
 		return func(t *testing.T, url string) shards.Handler {
-			native, err := shardpgx.NewPool(t.Context(), url+"&pool_max_conns=1")
-			require.NoError(t, err)
-			t.Cleanup(native.Close)
-			handler, err := newHandler(native, useGORM)
+			if !useGORM {
+				url += "&pool_max_conns=1"
+			}
+			handler, err := newHandler(t.Context(), url, useGORM)
 			require.NoError(t, err)
 			return handler
 		}

@@ -17,13 +17,24 @@ import (
 )
 
 // Open replaces sql.Open("pgx", url).
-func Open(url string) (*sql.DB, error) {
-	config, err := pgx.ParseConfig(url)
+func Open(url string) (*sql.DB, error) { return open(url) }
+
+func open(url string, options ...stdlib.OptionOpenDB) (*sql.DB, error) {
+	first, err := pgx.ParseConfig(url)
 	if err != nil {
 		return nil, err
 	}
-	Configure(config)
-	return stdlib.OpenDB(*config), nil
+	// The URL can refer to files with a password or certificates. Like sql.Open, read them for each connection, so that they can be rotated.
+	parseAgain := stdlib.OptionBeforeConnect(func(_ context.Context, config *pgx.ConnConfig) error {
+		current, err := pgx.ParseConfig(url)
+		if err != nil {
+			return err
+		}
+		*config = *current
+		Configure(config)
+		return nil
+	})
+	return stdlib.OpenDB(*first, append(options, parseAgain)...), nil
 }
 
 // NewPool replaces [pgxpool.New].
