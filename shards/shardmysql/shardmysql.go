@@ -50,7 +50,7 @@ func as[T any](result io.Closer, err error) (T, error) {
 	full, ok := result.(T)
 	if err == nil && !ok {
 		_ = result.Close()
-		err = fmt.Errorf("%w: shardmysql does not support this version of %T; open the database with sql.Open", sqlfence.ErrUnavailable, result)
+		err = fmt.Errorf("%w: shardmysql does not support this version of %T; use the version that Weir requires", sqlfence.ErrUnavailable, result)
 	}
 	return full, err
 }

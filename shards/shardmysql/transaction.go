@@ -40,6 +40,7 @@ func (t *transaction) hold(ctx context.Context, watch *sqlfence.Watch) error {
 	t.conn.mu.Lock()
 	defer t.conn.mu.Unlock()
 	t.watch = watch
+	watch.Open.Store(true)
 	if watch.ReadOnly {
 		return t.begin(ctx)
 	}
@@ -118,6 +119,7 @@ func (t *transaction) endFenced(ctx context.Context, commit bool) error {
 	} else if commit {
 		refusal = t.check(ctx)
 	}
+	t.watch.Open.Store(false)
 	err := t.conn.closeAfter(t.conn.session.End(ctx, commit && refusal == nil))
 	if t.tampered {
 		t.conn.leaveNow()

@@ -62,7 +62,5 @@ func (t pgxTx[Tag]) Exec(ctx context.Context, statement string, arguments ...any
 	return tag.RowsAffected(), nil
 }
 
-func (t pgxTx[Tag]) HasEnded() bool { return sqlfence.PgxIsIdle(t.PgxTx) }
-
 // Interrupt does nothing, because pgx is not safe for concurrent use. All its calls end with their context instead.
 func (pgxTx[Tag]) Interrupt() {}

@@ -87,7 +87,7 @@ func checkReadOnlyServer(t *testing.T, s setup) {
 	require.NoError(t, run(owned[0], func(fencedTx) {}))
 	r.setReadOnly("on")
 	require.Regexp(t, "read-only", run(owned[0], func(fencedTx) {
-		assert.True(t, s.wrapped && s.isPostgres(), "the function has run on a read-only server, although the hold precedes it")
+		assert.True(t, !inPython(s) && s.isPostgres(), "the function has run on a read-only server, although the hold precedes it")
 	}))
 	r.setReadOnly("off")
 	require.NoError(t, run.write(owned[0], func() {}))
@@ -95,7 +95,7 @@ func checkReadOnlyServer(t *testing.T, s setup) {
 
 // A connection's own setting stands for the old server here, so that a new connection finds a writable one.
 func TestAWorkerLeavesItsConnectionsToAReadOnlyServer(t *testing.T) {
-	each(t, []target{postgres15, postgres15.wrap()}, func(t *testing.T, r *rig) {
+	each(t, []target{postgres15}, func(t *testing.T, r *rig) {
 		owned, _ := r.own("w", 2)
 		db := r.pool(1)
 		demote := func() {

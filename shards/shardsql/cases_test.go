@@ -26,8 +26,6 @@ type fenceCase struct {
 	unnoticed bool
 	// rewinds is set for a rollback after which a library starts over, so that only the second row commits.
 	rewinds bool
-	// unfenced selects the setups with a limit that docs/shards/sql.md states. The test requires a stale write there.
-	unfenced func(setup) bool
 
 	// before is what an administrator begins just before each transaction. It returns a function that waits for the end of that.
 	before func(*rig) (await func())
@@ -52,15 +50,13 @@ func withDriver(names ...string) func(setup) bool {
 	return func(s setup) bool { return slices.Contains(names, s.client.driver) }
 }
 
-func onServer(s setup) bool          { return !s.isSQLite() }
-func inPython(s setup) bool          { return s.client.python }
-func isWrapped(s setup) bool         { return s.wrapped }
-func wrappedPgx(s setup) bool        { return s.wrapped && s.client.layer == "pgx" }
-func inPlainGo(s setup) bool         { return !s.client.python && !s.wrapped }
-func plainGoOnPostgres(s setup) bool { return inPlainGo(s) && s.isPostgres() }
-func inSession(s setup) bool         { return s.client.layer == "session" }
-func inSQLAlchemy(s setup) bool      { return inSession(s) || s.client.layer == "connection" }
-func inDjango(s setup) bool          { return s.client.layer == "django" }
+func onServer(s setup) bool     { return !s.isSQLite() }
+func inPython(s setup) bool     { return s.client.python }
+func isWrapped(s setup) bool    { return onServer(s) && !inPython(s) }
+func wrappedPgx(s setup) bool   { return s.client.layer == "pgx" }
+func inSession(s setup) bool    { return s.client.layer == "session" }
+func inSQLAlchemy(s setup) bool { return inSession(s) || s.client.layer == "connection" }
+func inDjango(s setup) bool     { return s.client.layer == "django" }
 
 // fenceCases is the conformance table of both languages. calls names the actions of sdk/python/tests/fence_owner.py.
 var fenceCases = []fenceCase{
@@ -110,26 +106,26 @@ var fenceCases = []fenceCase{
 		event: sequence(statements("SET innodb_lock_wait_timeout = 0"), whileLocked(lockSecond)), // MySQL raises that to one second
 	},
 	{name: "canceled", where: setup.isMySQL, want: "1317", event: statements("KILL QUERY CONNECTION_ID()")},
-	{name: "deadlock and DDL", where: setup.isMySQL, want: "1213", commitsEarly: inPlainGo, event: deadlock("DROP TABLE IF EXISTS missing")},
-	{name: "deadlock and autocommit", where: setup.isMySQL, want: "1213", commitsEarly: inPlainGo, event: deadlock("SET autocommit = 1")},
+	{name: "deadlock and DDL", where: setup.isMySQL, want: "1213", event: deadlock("DROP TABLE IF EXISTS missing")},
+	{name: "deadlock and autocommit", where: setup.isMySQL, want: "1213", event: deadlock("SET autocommit = 1")},
 	{name: "or rollback", where: setup.isSQLite, want: "UNIQUE", event: statements(orRollback)},
 	{name: "raise", where: setup.isSQLite, want: "raised", event: statements("DELETE FROM accounts")},
 	{name: "disk full", where: setup.isSQLite, want: "full", event: statements("PRAGMA max_page_count = 100", "INSERT INTO ballast VALUES (zeroblob(1000000))")},
 	{name: "interrupt", where: setup.isSQLite, want: "deadline|interrupt", event: interrupt},
 
 	// The application ends the transaction with SQL.
-	{name: "COMMIT", commitsEarly: inPlainGo, unfenced: plainGoOnPostgres, event: statements("COMMIT")},
-	{name: "ROLLBACK", unfenced: plainGoOnPostgres, event: statements("/* undo */ rollback")},
-	{name: "ROLLBACK in a script", where: setup.isPostgres, unfenced: inPlainGo, event: statements("SELECT ';'; ROLLBACK; " + writeRow)},
-	{name: "chain", where: onServer, commitsEarly: inPlainGo, unfenced: plainGoOnPostgres, event: statements("ROLLBACK AND CHAIN", writeRow, "COMMIT")},
-	{name: "BEGIN", where: setup.isMySQL, commitsEarly: inPlainGo, event: statements("BEGIN")},
+	{name: "COMMIT", event: statements("COMMIT")},
+	{name: "ROLLBACK", event: statements("/* undo */ rollback")},
+	{name: "ROLLBACK in a script", where: setup.isPostgres, event: statements("SELECT ';'; ROLLBACK; " + writeRow)},
+	{name: "chain", where: onServer, event: statements("ROLLBACK AND CHAIN", writeRow, "COMMIT")},
+	{name: "BEGIN", where: setup.isMySQL, event: statements("BEGIN")},
 	{name: "DDL", where: setup.isMySQL, commitsEarly: setup.isMySQL, event: statements("DROP TABLE IF EXISTS missing")},
 	{name: "failed DDL", where: setup.isMySQL, want: "1051", commitsEarly: setup.isMySQL, event: statements("DROP TABLE missing")},
 	{name: "procedure", where: setup.isMySQL, commitsEarly: setup.isMySQL, unnoticed: true, event: statements("CALL begin_again()")},
 	{name: "SET autocommit", where: setup.isMySQL, commitsEarly: setup.isMySQL, event: statements("SET autocommit = 1")},
 
 	// The application ends it through the driver.
-	{name: "commit method", commitsEarly: inPlainGo, event: calls("commit")},
+	{name: "commit method", event: calls("commit")},
 	{name: "rollback method", rewinds: true, event: calls("rollback")},
 	{name: "with connection", where: inPython, event: calls("with connection")},
 	{name: "autocommit", where: inPython, rewinds: true, event: calls("rollback", "autocommit")},

@@ -70,7 +70,7 @@ func (c *claim) complete(ctx context.Context, l *link) error {
 	owner := &sqlfence.Owner{
 		Keys: sqlfence.Keys{Shard: work.Shard, Modulus: uint64(work.ShardCount)}, Token: uint64(c.shard.Epoch()), Dialect: l.dialect(),
 		Cluster: c.shard.Incarnation().Cluster, Group: work.Group, Worker: string(c.shard.Worker().Name),
-		CachesStatements: sqlfence.IsPgx(l.db.Driver()), Wrapped: l.probe.Wrapped.Load(), ForbidDDL: c.shard.Worker().ForbidDDL,
+		ForbidDDL: c.shard.Worker().ForbidDDL,
 	}
 	type slotsKey struct{}
 	owner.Slots, _ = loadOrCreate(c.shard.Claims(), slotsKey{}, func() *sqlfence.Slots { return &sqlfence.Slots{} })

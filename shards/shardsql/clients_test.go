@@ -88,7 +88,7 @@ var (
 )
 
 func (r *rig) pausable(reach func(string)) *sql.DB {
-	if r.wrapped { // its round trips are not the calls of the driver
+	if !r.isSQLite() { // its round trips are not the calls of the driver
 		distant := *r
 		distant.at, distant.parameters = r.relayed(reach), r.parameters+r.ownerParameters
 		return distant.pool(1)
@@ -101,17 +101,13 @@ func (r *rig) pausable(reach func(string)) *sql.DB {
 }
 
 func (on target) options() []shardsql.Option {
-	options := []shardsql.Option{shardsql.RetryFor(0), shardsql.IdleTimeout(on.idleTimeout)}
-	if on.parallel {
-		return append(options, shardsql.Parallel())
-	}
-	return options
+	return []shardsql.Option{shardsql.RetryFor(0), shardsql.IdleTimeout(on.idleTimeout)}
 }
 
 func openStandard(r *rig, reach func(string)) transactor {
 	db := r.pausable(reach)
 	return func(s *shards.Shard, fn func(fencedTx)) error {
-		if r.wrapped && r.isMySQL() { // the session leaves the fence now, and not at some point of a later transaction
+		if r.isMySQL() { // the session leaves the fence now, and not at some point of a later transaction
 			defer func() { _, _ = db.Exec("DO 0") }()
 		}
 		return shardsql.Do(r.t.Context(), db, s, func(_ context.Context, tx *sql.Tx) error {
@@ -126,11 +122,7 @@ func openAdapter(r *rig, reach func(string)) transactor {
 }
 
 func (r *rig) nativePool(url string) *pgxpool.Pool {
-	open := pgxpool.New
-	if r.wrapped {
-		open = shardpgx.NewPool
-	}
-	native, err := open(r.t.Context(), url+r.parameters+"&pool_max_conns=1")
+	native, err := shardpgx.NewPool(r.t.Context(), url+r.parameters+"&pool_max_conns=1")
 	require.NoError(r.t, err)
 	r.t.Cleanup(native.Close)
 	return native

@@ -10,14 +10,14 @@ import (
 
 func TestEverySetupOfGo(t *testing.T) {
 	noAutocommit := target{name: "mariadb-without-autocommit", kind: mariadb.kind, ownerParameters: "autocommit=0"}
-	conform(t, slices.Concat(setupsOf(standard, noAutocommit, noAutocommit.wrap()), setupsOf(adapter, targets...), setupsOf(nativePgx, postgres18, pooled)))
+	conform(t, slices.Concat(setupsOf(standard, noAutocommit), setupsOf(adapter, servers...), setupsOf(nativePgx, postgres18)))
 }
 
 func TestEverySetupOfWrappedConnections(t *testing.T) {
-	setups := slices.Concat(setupsOf(standard, postgres18.wrap(), pooled.wrap()), setupsOf(nativePgx, postgres15.wrap()))
+	var setups []setup
 	for _, mode := range []string{"cache_describe", "describe_exec", "simple_protocol"} {
 		on := target{name: mode, kind: postgres18.kind, parameters: "&default_query_exec_mode=" + mode}
-		setups = append(setups, setup{on.wrap(), nativePgx})
+		setups = append(setups, setup{on, nativePgx})
 	}
 	conform(t, setups)
 }
@@ -56,18 +56,18 @@ func TestEverySetupOfDjango(t *testing.T) {
 		setupsOf(python.client("sqlite3", "django"), sqliteFile)))
 }
 
-// variations returns the servers at their other isolation levels, with parallel transactions, and with wrapped connections.
+// variations returns the servers at their other isolation levels, and with parallel transactions.
 func variations() (all []target) {
-	for _, on := range []target{postgres15, pooled, postgres15.wrap(), pooled.wrap()} {
+	for _, on := range []target{postgres15, pooled} {
 		all = append(all, on.withIsolation("repeatable read"), on.withIsolation("serializable"))
 	}
-	for _, on := range []target{mysql8, mariadb, mysql8.inParallel(), mariadb.inParallel(), mysql8.wrap(), mariadb.wrap()} {
+	for _, on := range []target{mysql8, mariadb, mysql8.inParallel(), mariadb.inParallel()} {
 		all = append(all, on.withIsolation("read committed"), on.withIsolation("serializable"))
 	}
-	for _, on := range []target{postgres15.wrap(), mysql8.wrap(), mariadb.wrap()} {
+	for _, on := range []target{postgres15, mysql8, mariadb} {
 		all = append(all, on.withIsolation("read uncommitted"))
 	}
-	return append(all, mysql8.inParallel(), mariadb.inParallel(), mysql8.wrap())
+	return append(all, mysql8.inParallel(), mariadb.inParallel())
 }
 
 func TestEverySetupOfIsolation(t *testing.T) {
@@ -88,8 +88,11 @@ func TestEverySetupOfReleases(t *testing.T) { pairReleases(t, slices.Concat(serv
 func TestEverySetupOfParallelOwnersBeforeRelease030(t *testing.T) {
 	python := newPythonPackage(t, repository).client("pymysql", "cursor")
 	var running sync.WaitGroup // the cases mostly wait
-	for _, on := range slices.DeleteFunc(variations(), func(on target) bool { return !on.parallel }) {
+	for _, on := range variations() {
 		for _, own := range on.ownClients(python) {
+			if !(setup{on, own}).sharesRow() {
+				continue
+			}
 			running.Go(func() {
 				t.Run(on.name+"-"+own.driver, func(t *testing.T) {
 					checkCase(t, setup{on.outwaitedByRelease030(), own}, fenceCase{successor: &release030, event: statements()})

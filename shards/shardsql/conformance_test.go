@@ -8,8 +8,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/weir-project/weir/shards/shardsql"
 )
 
 // setup is a column of the conformance table.
@@ -24,12 +22,9 @@ func TestConformance(t *testing.T) {
 	const wal = "&_pragma=journal_mode(wal)"
 	variants := []target{
 		{name: "sqlite-wal", parameters: wal},
-		{name: "sqlite-opaque", opaque: true},
-		{name: "sqlite-wal-opaque", parameters: wal, opaque: true},
-		mariadb.inParallel(),
-		mysql8.wrap(),
+		{name: "sqlite-traced", traced: true},
 	}
-	conform(t, slices.Concat(setupsOf(standard, targets...), setupsOf(standard, variants...), setupsOf(nativePgx, postgres15, pooled.wrap())))
+	conform(t, slices.Concat(setupsOf(standard, targets...), setupsOf(standard, variants...), setupsOf(nativePgx, postgres15, pooled)))
 }
 
 // The nightly run has the other combinations.
@@ -98,13 +93,6 @@ func checkCase(t *testing.T, s setup, c fenceCase) {
 		c.instead(t, s)
 		return
 	}
-	if c.unfenced != nil && c.unfenced(s) {
-		o := requireStaleWrite(t, s, c)
-		if s.client.layer != adapter.layer && !s.opaque { // neither Adapt nor a wrapper gives access to the driver
-			require.ErrorIs(t, o.err, shardsql.ErrCommitUnknown)
-		}
-		return
-	}
 	complete := 2
 	if c.rewinds && inSQLAlchemy(s) {
 		complete = 1
@@ -113,7 +101,7 @@ func checkCase(t *testing.T, s setup, c fenceCase) {
 	for o := range pauseEverywhere(t, s, c) {
 		require.False(t, o.isStale(), "stale write: %v", o)
 		switch {
-		case commitsEarly && (s.wrapped || inPython(s) && !c.unnoticed):
+		case commitsEarly && (isWrapped(s) || inPython(s) && !c.unnoticed):
 			require.Error(t, o.err, "%v", o)
 			require.LessOrEqual(t, o.written, 1, "a statement has followed the end of the transaction: %v", o)
 		case o.err == nil:

@@ -13,10 +13,10 @@ import (
 	"testing"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/shards"
+	"github.com/weir-project/weir/shards/shardpgx"
 	"github.com/weir-project/weir/shards/shardsql"
 )
 
@@ -96,11 +96,11 @@ func TestCursorCommitsOnlyOneOfTwoConcurrentTransactions(t *testing.T) {
 			}
 			last := int64(10 * (i + 1))
 			overtake := sync.OnceValue(func() error {
-				return r.consume(r.db, owned[0], func(tx *sql.Tx, c *shardsql.Cursor) error { return takeUpTo(last-5, owned[0], c, execIn(tx)) }, shardsql.Parallel())
+				return r.consume(r.db, owned[0], func(tx *sql.Tx, c *shardsql.Cursor) error { return takeUpTo(last-5, owned[0], c, execIn(tx)) })
 			})
 			require.NoError(t, r.consume(r.pool(1), owned[0], func(tx *sql.Tx, c *shardsql.Cursor) error {
 				return errors.Join(overtake(), takeUpTo(last, owned[0], c, execIn(tx)))
-			}, shardsql.Isolation(level), shardsql.Parallel()))
+			}, shardsql.Isolation(level)))
 			r.requireEachOnce(int(last))
 		}
 	})
@@ -109,7 +109,7 @@ func TestCursorCommitsOnlyOneOfTwoConcurrentTransactions(t *testing.T) {
 // After a failover, the database can have the owner's claim, and yet lack its last commits.
 func TestCursorOnNativePgxFollowsADatabaseThatHasGoneBack(t *testing.T) {
 	each(t, []target{postgres15}, func(t *testing.T, r *rig) {
-		native, err := pgxpool.New(t.Context(), r.at.URL())
+		native, err := shardpgx.NewPool(t.Context(), r.at.URL())
 		require.NoError(t, err)
 		defer native.Close()
 		owned, _ := r.own("w", 1)

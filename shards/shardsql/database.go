@@ -19,7 +19,6 @@ const maxClaims = 16
 type database struct {
 	detecting semaphore
 	detected  atomic.Uint32 // a sqlfence.Dialect, or 0
-	probe     sqlfence.Probe
 	claims    semaphore
 	// writer queues the shards at SQLite. It has one writer, and its busy handler polls, so shards that competed for the lock could
 	// starve each other.
@@ -61,7 +60,7 @@ func (d *database) detect(ctx context.Context, db *sql.DB) error {
 	if d.dialect() != 0 {
 		return nil
 	}
-	dialect, err := sqlfence.Detect(ctx, db, &d.probe)
+	dialect, err := sqlfence.Detect(ctx, db)
 	d.detected.Store(uint32(dialect))
 	return err
 }

@@ -134,7 +134,7 @@ func adapted(db *sql.DB) *shardsql.Pool[*sql.Tx] {
 }
 
 func TestTransactionThatTheCallerHasBegun(t *testing.T) {
-	eachDatabase(t, func(t *testing.T, r *rig) {
+	each(t, servers, func(t *testing.T, r *rig) {
 		stale, owned := r.twoOwners(1)
 		db := r.pool(1)
 		pool := adapted(db)
@@ -158,7 +158,7 @@ func TestTransactionThatTheCallerHasBegun(t *testing.T) {
 // A connection that returned to the pool without autocommit would silently lose the application's next write.
 func TestConnectionsReturnToThePoolUnchanged(t *testing.T) {
 	noAutocommit := target{name: "mysql without autocommit", kind: database.MySQL, parameters: "autocommit=0"}
-	each(t, append([]target{noAutocommit, noAutocommit.wrap()}, targets...), func(t *testing.T, r *rig) {
+	each(t, append([]target{noAutocommit}, targets...), func(t *testing.T, r *rig) {
 		owned, _ := r.own("w", 1)
 		db := r.pool(1)
 		query := map[string]string{
@@ -182,7 +182,7 @@ func TestConnectionsReturnToThePoolUnchanged(t *testing.T) {
 			_ = adapted(db).Do(t.Context(), owned[0], fn)
 			require.Equal(t, want, settings())
 		}
-		require.Equal(t, 2, r.writes())
+		require.Equal(t, map[bool]int{false: 2, true: 1}[r.isSQLite()], r.writes()) // SQLite refuses the adapter
 	})
 }
 
@@ -202,8 +202,8 @@ func TestEachDriversErrorsThatNeedARepairAreRecognized(t *testing.T) {
 	})
 }
 
-func TestMySQLAndSQLiteSerializeTheTransactionsOfAShard(t *testing.T) {
-	each(t, []target{mysql8, mariadb, sqliteFile}, func(t *testing.T, r *rig) {
+func TestSQLiteSerializesTheTransactionsOfAShard(t *testing.T) {
+	each(t, []target{sqliteFile}, func(t *testing.T, r *rig) {
 		r.createAccounts()
 		owned, _ := r.own("w", 1)
 		db := r.pool(4)
@@ -219,24 +219,5 @@ func TestMySQLAndSQLiteSerializeTheTransactionsOfAShard(t *testing.T) {
 		}
 		writers.Wait()
 		require.Equal(t, 100, r.number("SELECT max(n) FROM accounts"))
-	})
-}
-
-// The verification locks the owner row again. If the shard's next transaction could take that row before the named lock, each would wait
-// for the other, and the server detects no deadlock between those kinds of lock.
-func TestMySQLVerifiesWhileTheNextTransactionWaits(t *testing.T) {
-	each(t, []target{mysql8, mariadb}, func(t *testing.T, r *rig) {
-		owned, _ := r.own("w", 1)
-		db := r.pool(2)
-		var next <-chan error
-		require.ErrorIs(t, shardsql.Tx(t.Context(), db, owned[0], func(tx *sql.Tx) error {
-			err := statements("SET innodb_lock_wait_timeout = 1", "ROLLBACK AND NO CHAIN NO RELEASE").in(r, tx)
-			next = async(func() error { return r.write(db, owned[0]) })
-			for len(next) == 0 && r.number("SELECT count(*) FROM information_schema.processlist WHERE db = DATABASE() AND state = 'User lock'") == 0 {
-				time.Sleep(time.Millisecond)
-			}
-			return err
-		}), shardsql.ErrRolledBack)
-		require.NoError(t, <-next)
 	})
 }

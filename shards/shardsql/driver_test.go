@@ -7,9 +7,14 @@ import (
 	"database/sql"
 	"database/sql/driver"
 
+	"github.com/go-sql-driver/mysql"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/stdlib"
+	"github.com/stretchr/testify/require"
 	"modernc.org/sqlite"
+
+	"github.com/weir-project/weir/shards/shardmysql"
+	"github.com/weir-project/weir/shards/shardpgx"
 )
 
 // interceptor runs around each call of the driver that is a round trip to the database.
@@ -28,27 +33,41 @@ type connector struct {
 	around interceptor
 }
 
-func (c connector) Driver() driver.Driver {
-	if c.rig.opaque {
-		return struct{ driver.Driver }{c.rig.db.Driver()}
-	}
-	return c.rig.db.Driver()
-}
+func (c connector) Driver() driver.Driver { return c.rig.db.Driver() }
 
-func (c connector) Connect(context.Context) (driver.Conn, error) {
-	_, address := c.rig.address()
-	inner, err := c.Driver().Open(address + c.rig.ownerParameters)
+func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
+	inner, err := c.connect(ctx)
 	if err != nil {
 		return nil, err
 	}
-	wrapped := conn{fullConn: inner.(fullConn), around: c.around}
-	if hooks, ok := inner.(sqlite.HookRegisterer); ok && !c.rig.opaque {
-		return hookedConn{conn: wrapped, HookRegisterer: hooks}, nil
+	outer := conn{fullConn: inner.(fullConn), around: c.around}
+	if c.rig.traced {
+		return tracedConn{outer}, nil
 	}
-	if native, ok := inner.(*stdlib.Conn); ok && !c.rig.opaque {
-		return pgxConn{conn: wrapped, native: native.Conn()}, nil
+	if hooks, ok := inner.(sqlite.HookRegisterer); ok {
+		return hookedConn{conn: outer, HookRegisterer: hooks}, nil
 	}
-	return wrapped, nil
+	return outer, nil
+}
+
+func (c connector) connect(ctx context.Context) (driver.Conn, error) {
+	_, address := c.rig.address()
+	address += c.rig.ownerParameters
+	switch {
+	case c.rig.isSQLite():
+		return c.Driver().Open(address)
+	case c.rig.isMySQL():
+		config, err := mysql.ParseDSN(address)
+		require.NoError(c.rig.t, err)
+		inner, err := shardmysql.NewConnector(config)
+		require.NoError(c.rig.t, err)
+		return inner.Connect(ctx)
+	default:
+		config, err := pgx.ParseConfig(address)
+		require.NoError(c.rig.t, err)
+		shardpgx.Configure(config)
+		return stdlib.GetConnector(*config).Connect(ctx)
+	}
 }
 
 type fullConn interface {
@@ -69,12 +88,9 @@ type hookedConn struct {
 	sqlite.HookRegisterer
 }
 
-type pgxConn struct {
-	conn
-	native *pgx.Conn
-}
+type tracedConn struct{ conn }
 
-func (c pgxConn) Conn() *pgx.Conn { return c.native }
+func (c tracedConn) Raw() driver.Conn { return c.fullConn }
 
 func intercept[T any](around interceptor, statement string, send func() (T, error)) (result T, err error) {
 	err = around(statement, func() (err error) {

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"sync"
 	"testing"
 	"time"
 
@@ -78,7 +77,7 @@ func TestAnIdleConsumerTakesNoTransactionID(t *testing.T) {
 
 // No pause between statements reaches this point: the hold has its snapshot, and waits for a claim that then commits.
 func TestAHoldThatHasWaitedForAClaimIsRejected(t *testing.T) {
-	each(t, []target{postgres15, postgres18, postgres18.wrap()}, func(t *testing.T, r *rig) {
+	each(t, []target{postgres15, postgres18}, func(t *testing.T, r *rig) {
 		levels := []sql.IsolationLevel{sql.LevelReadUncommitted, sql.LevelReadCommitted, sql.LevelRepeatableRead, sql.LevelSerializable}
 		stale, owned := r.twoOwners(len(levels))
 		db := r.pool(1)
@@ -101,7 +100,7 @@ func TestAHoldThatHasWaitedForAClaimIsRejected(t *testing.T) {
 }
 
 func TestTheFenceOutlastsTheLossOfItsFunctions(t *testing.T) {
-	each(t, []target{postgres15, postgres15.wrap()}, func(t *testing.T, r *rig) {
+	each(t, []target{postgres15}, func(t *testing.T, r *rig) {
 		const triggers = "SELECT count(*) FROM pg_trigger WHERE tgname = 'weir_shard_exclude' AND tgenabled = 'A'"
 		stale, owned := r.twoOwners(4)
 		require.NoError(t, r.write(r.db, owned[0]))
@@ -159,7 +158,7 @@ func TestAClaimEndsAllParallelTransactions(t *testing.T) {
 						assert.NoError(t, statements("ROLLBACK AND NO CHAIN NO RELEASE").in(r, tx))
 						assert.NoError(t, fn(tx))
 						return statements("DROP TABLE IF EXISTS missing").in(r, tx)
-					}, shardsql.Parallel(), shardsql.RetryFor(0))
+					}, shardsql.RetryFor(0))
 				})
 				paused = append(paused, resume)
 			}
@@ -173,23 +172,13 @@ func TestAClaimEndsAllParallelTransactions(t *testing.T) {
 	})
 }
 
-func TestParallelTransactionsOverlapAndShareAShardWithOthers(t *testing.T) {
-	each(t, []target{mysql8, mariadb}, func(t *testing.T, r *rig) {
+func TestTheTransactionsOfAShardOverlap(t *testing.T) {
+	each(t, servers, func(t *testing.T, r *rig) {
 		owned, _ := r.own("w", 1)
-		db := r.pool(24)
-		write := func(_ context.Context, tx *sql.Tx) error { return insert(tx, owned[0]) }
-		_, resume := r.pauseIn(owned[0], func(fn func(*sql.Tx) error) error {
-			return shardsql.Do(t.Context(), db, owned[0], func(_ context.Context, tx *sql.Tx) error { return fn(tx) }, shardsql.Parallel())
-		})
-		require.NoError(t, shardsql.Do(t.Context(), db, owned[0], write, shardsql.Parallel()))
+		_, resume := r.pauseInTx(owned[0])
+		require.NoError(t, r.write(r.db, owned[0]))
 		require.NoError(t, resume())
-		var writers sync.WaitGroup
-		for i := range 200 {
-			options := []shardsql.Option{shardsql.RetryFor(0), shardsql.Parallel()}[:1+min(i%8, 1)]
-			writers.Go(func() { assert.NoError(t, shardsql.Do(t.Context(), db, owned[0], write, options...)) })
-		}
-		writers.Wait()
-		require.Equal(t, 202, r.writes())
+		require.Equal(t, 2, r.writes())
 	})
 }
 
@@ -214,11 +203,11 @@ func TestAReadOnlyTransactionFollowsTheClaimAndCannotWrite(t *testing.T) {
 
 // This stands for an administrator, and for a claim of an older release that can neither find nor terminate the session.
 func TestAnyOtherChangeOfTheOwnerRowWaitsForItsTransactions(t *testing.T) {
-	each(t, []target{postgres15, mariadb, mariadb.wrap()}, func(t *testing.T, r *rig) {
+	each(t, []target{postgres15, mariadb}, func(t *testing.T, r *rig) {
 		owned, _ := r.own("w", 1)
 		db := r.pool(1)
 		_, resume := r.pauseIn(owned[0], func(fn func(*sql.Tx) error) error {
-			return shardsql.Do(t.Context(), db, owned[0], func(_ context.Context, tx *sql.Tx) error { return fn(tx) }, shardsql.Parallel(),
+			return shardsql.Do(t.Context(), db, owned[0], func(_ context.Context, tx *sql.Tx) error { return fn(tx) },
 				shardsql.Isolation(sql.LevelReadCommitted))
 		})
 		impatient := map[bool]string{true: "SET LOCAL lock_timeout = 10; ", false: "SET STATEMENT innodb_lock_wait_timeout = 0 FOR "}[r.isPostgres()]

@@ -31,11 +31,6 @@ func newSettings(shard *worker.Shard, options []Option) settings {
 // begins the transactions.
 func Isolation(level sql.IsolationLevel) Option { return func(s *settings) { s.isolation = level } }
 
-// Parallel lets up to 16 transactions of one shard run at the same time on MySQL and MariaDB, as they always can on PostgreSQL. The fence
-// then writes nothing. A function that ignores a deadlock gets [ErrCommitUnknown] instead of a retry. The connections of package
-// shardmysql always run transactions in parallel, and ignore this option.
-func Parallel() Option { return func(s *settings) { s.mode.Parallel = true } }
-
 // ReadOnly begins a read-only transaction, to which the fence adds no statement. It sees everything that earlier owners have committed.
 // Only the lease shows that there is no later owner, as with [shards.Shard.Check], and there is no [IdleTimeout]. A [Pool] rejects this
 // option, and on SQLite it changes nothing. In failsafe mode it continues as fenced writes do, and so may see a successor's commits.

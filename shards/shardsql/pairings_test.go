@@ -30,18 +30,16 @@ func (on target) inParallel() target {
 	return on
 }
 
-func (on target) wrap() target {
-	on.name, on.wrapped, on.parallel = on.name+"-wrapped", true, on.isMySQL()
-	return on
-}
-
-// ownClients returns the clients of this release that can use the target.
+// ownClients returns the clients of this release that differ on the target.
 func (on target) ownClients(python client) []client {
-	if on.wrapped {
-		return []client{standard}
+	if on.parallel {
+		return []client{python}
 	}
 	return []client{standard, python}
 }
+
+// sharesRow reports whether the transactions only lock the owner row, and do not write their session there.
+func (s setup) sharesRow() bool { return s.isMySQL() && (s.parallel || !inPython(s)) }
 
 func (on target) pythonDriver() string {
 	if on.isMySQL() {
@@ -59,7 +57,7 @@ func pairReleases(t *testing.T, list ...target) {
 		for _, own := range on.ownClients(current.client(on.pythonDriver(), "cursor")) {
 			pair(t, setup{on, own}, []fenceCase{
 				{name: "from 0.3.0", stale: &release030},
-				{name: "by 0.3.0", successor: &release030, where: func(s setup) bool { return !s.parallel }}, // see outwaitedByRelease030
+				{name: "by 0.3.0", successor: &release030, where: func(s setup) bool { return !s.sharesRow() }}, // see outwaitedByRelease030
 				{name: "from 0.4.0", stale: &release040},
 				{name: "by 0.4.0", successor: &release040},
 				{name: "by 0.4.0 with a new count", successor: &release040, newCount: true},
@@ -78,7 +76,7 @@ func pairReleases(t *testing.T, list ...target) {
 func pair(t *testing.T, s setup, cases []fenceCase) {
 	for _, c := range cases {
 		c.event = statements()
-		if s.wrapped && c.stale == nil {
+		if isWrapped(s) && c.stale == nil {
 			c.first = calls("argument") // so that the hold travels with the write
 		}
 		if c.where == nil || c.where(s) {
@@ -110,7 +108,7 @@ func (r *rig) installFunctions(s *shards.Shard, old, current client) {
 // The nightly run has the other databases and isolation levels.
 func TestReleasesExcludeEachOther(t *testing.T) {
 	t.Parallel()
-	pairReleases(t, postgres15, mariadb.inParallel(), postgres15.wrap(), mariadb.wrap())
+	pairReleases(t, postgres15, mariadb)
 }
 
 // outwaitedByRelease030 sets the shortest idle timeout that parallel transactions have. They do not write their session to the owner row,
@@ -122,7 +120,7 @@ func (on target) outwaitedByRelease030() target {
 
 // Each pause costs an idle timeout, so only the nightly run pauses everywhere.
 func TestRelease030TakesOverFromParallelTransactions(t *testing.T) {
-	parallel := []target{mysql8.inParallel().outwaitedByRelease030(), mariadb.inParallel().outwaitedByRelease030(), mariadb.wrap().outwaitedByRelease030()}
+	parallel := []target{mysql8.outwaitedByRelease030(), mariadb.outwaitedByRelease030()}
 	each(t, parallel, func(t *testing.T, r *rig) {
 		stale, owned := r.twoOwners(1)
 		db := r.pool(2)

@@ -80,7 +80,7 @@ func TestReleasesShareAGroup(t *testing.T) {
 			return
 		}
 
-		if !r.parallel { // see TestRelease030TakesOverFromParallelTransactions
+		if !r.isMySQL() { // see TestRelease030TakesOverFromParallelTransactions
 			_, resume := r.pauseInTx(stale[2])
 			require.NoError(t, r.claimAsOldRelease(r.db, owned[2]).tx(nothing))
 			require.Error(t, resume())

@@ -44,11 +44,9 @@ type target struct {
 	parameters string
 	// ownerParameters are appended for intercepted pools only, and so do not affect the test's own queries.
 	ownerParameters string
-	// opaque hides the driver's own methods, as a tracing library does.
-	opaque bool
-	// wrapped opens pools with shardpgx or shardmysql.
-	wrapped bool
-	// isolation replaces the default level, and parallel sets that option, in the conformance table.
+	// traced puts the driver's connections behind others, as otelsql does.
+	traced bool
+	// isolation replaces the default level, and parallel sets that option of Python, in the conformance table.
 	isolation string
 	parallel  bool
 	// idleTimeout is normally off there, so that it cannot hide a claim that fails to terminate a session.
@@ -58,13 +56,13 @@ type target struct {
 
 var (
 	postgres15 = target{name: "postgresql", kind: database.PostgreSQL}
-	postgres18 = target{name: "postgresql-18", kind: database.Logical18, opaque: true}
+	postgres18 = target{name: "postgresql-18", kind: database.Logical18}
 	pooled     = target{name: "pgbouncer", kind: database.PostgreSQL, pooler: 5, parameters: "&default_query_exec_mode=exec"}
 	mysql8     = target{name: "mysql", kind: database.MySQL}
 	mariadb    = target{name: "mariadb", kind: database.MariaDB}
 	sqliteFile = target{name: "sqlite"}
 
-	servers = []target{postgres15, postgres18, pooled, mysql8, mariadb, postgres15.wrap(), mariadb.wrap()}
+	servers = []target{postgres15, postgres18, pooled, mysql8, mariadb}
 	targets = append([]target{sqliteFile}, servers...)
 )
 
@@ -133,7 +131,7 @@ func (r *rig) address() (driver, address string) {
 
 func (r *rig) open(driver, address string) (*sql.DB, error) {
 	switch {
-	case !r.wrapped:
+	case r.isSQLite():
 		return sql.Open(driver, address)
 	case r.isMySQL():
 		return shardmysql.Open(address)

@@ -24,8 +24,8 @@ import (
 )
 
 var (
-	wrappedPostgres = []target{postgres15.wrap(), pooled.wrap()}
-	wrappedMySQL    = []target{mysql8.wrap(), mariadb.wrap()}
+	wrappedPostgres = []target{postgres15, pooled}
+	wrappedMySQL    = []target{mysql8, mariadb}
 	wrappedServers  = append(wrappedPostgres, wrappedMySQL...)
 )
 
@@ -261,9 +261,7 @@ func TestAWrappedConnectionSeesADeadlockAmongTheRows(t *testing.T) {
 func TestMoreWrappedTransactionsThanSlotsShareAShardWithOthers(t *testing.T) {
 	each(t, wrappedMySQL, func(t *testing.T, r *rig) {
 		owned, _ := r.own("w", 2)
-		plain := *r
-		plain.wrapped = false
-		pools := []*sql.DB{plain.pool(2), r.pool(24)}
+		pools := []*sql.DB{r.pool(2), r.pool(24)}
 		var writers sync.WaitGroup
 		for i := range 400 {
 			writers.Go(func() {

@@ -99,7 +99,6 @@ func (s *store) measure(b *testing.B, at database.Database) {
 			compare(b, s.name+", "+what, manyClients, unfenced(plain, fn), append([]variant{
 				{"wrapped", s.fenced(wrapped, fn, manyClients)},
 				{"wrapped, one shard", s.fenced(wrapped, fn, 1)},
-				{"any driver", s.fenced(plain, fn, manyClients)},
 			}, more...)...)
 		})
 	}
@@ -111,7 +110,7 @@ func (s *store) measure(b *testing.B, at database.Database) {
 	b.Run("distant", func(b *testing.B) {
 		plain, wrapped := s.open(b, distant(b, at))
 		compare(b, s.name+", one update, 1 ms away", 1, unfenced(plain, update),
-			variant{"wrapped", s.fenced(wrapped, update, 1)}, variant{"any driver", s.fenced(plain, update, 1)})
+			variant{"wrapped", s.fenced(wrapped, update, 1)})
 	})
 	if s.driver == "pgx" {
 		b.Run("native", func(b *testing.B) { s.measureNative(b, s.address(at)+fmt.Sprint("&pool_max_conns=", manyClients)) })

@@ -28,22 +28,29 @@ func (d Dialect) String() string {
 	return map[Dialect]string{PostgreSQL: "postgresql", MySQL: "mysql", SQLite: "sqlite"}[d]
 }
 
-// Detect queries the database, because tracing libraries wrap drivers and so hide their types.
-func Detect(ctx context.Context, db *sql.DB, probe *Probe) (Dialect, error) {
+// Detect queries the database, because tracing libraries wrap drivers and so hide their types. It refuses a server whose connections are
+// not wrapped.
+func Detect(ctx context.Context, db *sql.DB) (Dialect, error) {
 	var version string
-	err := db.QueryRowContext(withRole(ctx, probe), "SELECT version()").Scan(&version)
+	var probe Probe
+	var dialect Dialect
+	err := db.QueryRowContext(withRole(ctx, &probe), "SELECT version()").Scan(&version)
 	switch {
 	case err != nil && (strings.Contains(err.Error(), "no such function") || strings.Contains(err.Error(), "database is locked")):
 		return SQLite, nil // these messages come from SQLite itself, whatever the driver
 	case err != nil:
 		return 0, fmt.Errorf("identify the database: %w", err)
 	case strings.HasPrefix(version, "PostgreSQL"):
-		return PostgreSQL, nil
+		dialect = PostgreSQL
 	case strings.IndexAny(version, "0123456789") == 0:
-		return MySQL, nil
+		dialect = MySQL
 	default:
 		return 0, fmt.Errorf("%w: the database is %q; use PostgreSQL, MySQL, MariaDB or SQLite", ErrUnavailable, version)
 	}
+	if !probe.Wrapped.Load() {
+		return 0, dialect.notWrapped("the *sql.DB")
+	}
+	return dialect, nil
 }
 
 // literal quotes text. The fence avoids parameters, because many drivers prepare such a statement in a round trip of its own, after
@@ -75,9 +82,7 @@ func (d Dialect) list(texts []string) string {
 
 // querier is a *sql.Conn or a *sql.Tx.
 type querier interface {
-	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
 	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
-	QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row
 }
 
 // query scans each result row into the fields of a T.

@@ -27,6 +27,23 @@ var (
 
 var errReadOnly = errors.New("the server is read-only, like a replica or a former primary, so it may be an outdated copy; connect to the primary")
 
+// unsupportedError says that the fence cannot guard a connection. Like every [ErrUnavailable], it is not retried.
+type unsupportedError struct{ remedy string }
+
+func (e unsupportedError) Error() string { return "SHARD_CONNECTION_UNSUPPORTED: " + e.remedy }
+
+func (unsupportedError) Unwrap() error { return ErrUnavailable }
+
+// notWrapped names the line that opens a wrapped connection. subject is what the application has to open with it.
+func (d Dialect) notWrapped(subject string) error {
+	line := `shardmysql.Open(dsn) instead of sql.Open("mysql", dsn), or shardmysql.NewConnector(config) instead of mysql.NewConnector(config)`
+	if d == PostgreSQL {
+		line = `shardpgx.Open(url) instead of sql.Open("pgx", url), or shardpgx.NewPool(ctx, url) instead of pgxpool.New(ctx, url); ` +
+			"with a configuration of your own, call shardpgx.Configure(config) after you have set Tracer and AfterConnect"
+	}
+	return unsupportedError{subject + " has ordinary connections, on which a statement could escape the fence; write " + line}
+}
+
 // CommitUnknown wraps the cause of an unknown outcome.
 func CommitUnknown(cause error) error {
 	return fmt.Errorf("%w: the transaction may have committed; return this error from the handler, so that the shard starts again from "+
@@ -120,7 +137,7 @@ func classOf(conflict, disconnected bool) Class {
 
 func oneOf[T comparable](value T, list ...T) bool { return slices.Contains(list, value) }
 
-// sqlState returns the code of an error from pgx or lib/pq.
+// sqlState returns the code of an error from PostgreSQL.
 func sqlState(err error) string {
 	var coded interface{ SQLState() string }
 	if errors.As(err, &coded) {

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Tx is a transaction that has just begun. Any implementation will do for PostgreSQL; the other dialects need a [StdTx].
+// Tx is a transaction that has just begun. SQLite needs a [StdTx] with its connection.
 type Tx interface {
 	// Exec returns the number of rows that the statement has changed or, in PostgreSQL, selected.
 	Exec(ctx context.Context, statement string, arguments ...any) (int64, error)
@@ -14,8 +14,6 @@ type Tx interface {
 	Rollback(ctx context.Context) error
 	// Interrupt rolls back while another goroutine uses the transaction, or does nothing if the driver does not allow that.
 	Interrupt()
-	// HasEnded reports whether the driver knows, without a round trip, that the session has left the transaction.
-	HasEnded() bool
 }
 
 // StdTx is a transaction of database/sql. Conn is nil if the application has begun it.
@@ -42,17 +40,6 @@ func (t StdTx) Rollback(context.Context) error { return t.Tx.Rollback() }
 // Interrupt implements Tx.
 func (t StdTx) Interrupt() { _ = t.Tx.Rollback() }
 
-// HasEnded implements Tx.
-func (t StdTx) HasEnded() (ended bool) {
-	if t.Conn != nil {
-		_ = t.Conn.Raw(func(driverConn any) error {
-			ended = PgxIsIdle(driverConn)
-			return nil
-		})
-	}
-	return ended
-}
-
 // Guard fences one transaction. Its user must end it with either Commit or Rollback, also after an error.
 type Guard interface {
 	// Hold checks and protects the owner row, or returns ErrNotHeld. From then on, no claim of the owner's keys completes while a statement of this
@@ -68,8 +55,6 @@ type Guard interface {
 
 // Mode says what a transaction needs of the fence.
 type Mode struct {
-	// Parallel matters only on MySQL without wrapped connections, where a shard's transactions otherwise run in turn.
-	Parallel bool
 	// ReadOnly means that the transaction was begun so. SQLite's drivers ignore that, so it is fenced there like any other.
 	ReadOnly bool
 }
@@ -84,10 +69,10 @@ func (unguarded) Verify(context.Context) error { return nil }
 // PrepareHolds follows a complete claim. If the owner cannot use PostgreSQL's functions, it returns the obstacle, and the transactions
 // lock the owner row instead.
 func (c Claimer) PrepareHolds(ctx context.Context) (obstacle string, err error) {
-	switch {
-	case c.store.Dialect == PostgreSQL:
+	switch c.store.Dialect {
+	case PostgreSQL:
 		return c.store.useFunctions(ctx)
-	case c.store.Wrapped:
+	case MySQL:
 		return "", c.store.readLockNames(ctx)
 	default:
 		return "", nil
@@ -96,20 +81,14 @@ func (c Claimer) PrepareHolds(ctx context.Context) (obstacle string, err error) 
 
 // Guard returns the guard for a transaction of an owner whose claim is complete.
 func (o *Owner) Guard(tx Tx, mode Mode) Guard {
-	std, ok := tx.(StdTx)
 	switch {
-	case holdsRows && o.Wrapped:
-		return &Watch{ReadOnly: mode.ReadOnly, owner: o, tx: tx}
-	case !holdsRows, mode.ReadOnly && o.Dialect != SQLite:
+	case !holdsRows:
 		return unguarded{tx}
-	case ok && o.Dialect == MySQL && mode.Parallel:
-		return &parallelGuard{mysqlGuard{owner: o, tx: std, slot: o.Slots.take()}}
-	case ok && o.Dialect == MySQL:
-		return &mysqlGuard{owner: o, tx: std}
-	case ok && o.Dialect == SQLite:
-		return &sqliteGuard{owner: o, tx: std}
+	case o.Dialect == SQLite:
+		std, _ := tx.(StdTx)
+		return &sqliteGuard{Tx: tx, owner: o, conn: std.Conn}
 	default:
-		return postgresGuard{owner: o, Tx: tx}
+		return &Watch{Mode: mode, owner: o, tx: tx}
 	}
 }
 

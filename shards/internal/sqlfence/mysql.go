@@ -4,25 +4,36 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 )
 
-// mysqlGuard cannot rely on the row lock. InnoDB rolls a whole transaction back after a deadlock and some other errors, which releases
-// that lock, and the session then accepts further statements. The guard therefore does three things:
-//
-//   - It holds a named lock, which survives every rollback and commit, and which a claim requires to be free.
-//   - It turns autocommit off and writes a nonce to the owner row. If the nonce is gone in the end, it discards the later statements.
-//   - It makes a plain COMMIT or ROLLBACK close the session. If somebody else ends the transaction, as database/sql does after a
-//     cancellation, the connection would otherwise return to the pool with the lock and without autocommit.
-type mysqlGuard struct {
-	owner   *Owner
-	tx      StdTx
-	slot    int
-	nonce   string
-	entered bool // the session has the lock and the settings
+// slotCount is part of the format. MySQL has no shared named lock, so each parallel transaction needs one of its own, and a claim
+// has to know all their names.
+const slotCount = 16
+
+// Slots spreads a shard's transactions over its named locks. Two that get the same slot merely run in turn.
+type Slots struct {
+	mu    sync.Mutex
+	users [slotCount]int
+}
+
+// take prefers slot 0, which the claims of release 0.4.0 know too.
+func (s *Slots) take() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	slot := slices.Index(s.users[:], slices.Min(s.users[:]))
+	s.users[slot]++
+	return slot
+}
+
+func (s *Slots) put(slot int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.users[slot]--
 }
 
 // mysqlLock takes the SQL for a row's name and token, and returns that for the name of a slot's lock.
@@ -43,11 +54,6 @@ func (o *Owner) eachSlot(expression, row, token string) []string {
 	return calls
 }
 
-func (g *mysqlGuard) exec(ctx context.Context, statement string) error {
-	_, err := g.tx.Exec(ctx, g.owner.expandOnce(statement, g.slot, ""))
-	return err
-}
-
 func mysqlTimeout(idle time.Duration) string {
 	if idle <= 0 {
 		return "@@wait_timeout"
@@ -55,71 +61,11 @@ func mysqlTimeout(idle time.Duration) string {
 	return ceiling(idle, time.Second)
 }
 
-func (g *mysqlGuard) enter(ctx context.Context, statement string, idle time.Duration) error {
-	_, err := g.tx.Exec(ctx, g.owner.expandOnce(statement, g.slot, mysqlTimeout(idle)))
-	g.entered = err == nil
-	return err
-}
-
-// Hold locks the owner row even if it has another token, as InnoDB does with every row that it examines. A stale owner that was paused
-// at that point would block its successor, so its session gets a timeout of one second.
-func (g *mysqlGuard) Hold(ctx context.Context, idle time.Duration) error {
-	if err := g.enter(ctx, mysqlEnter, idle); err != nil {
-		return err
-	}
-	g.nonce = "'" + decimal(rand.Uint64()) + "'" //nolint:gosec // it only has to differ from the previous one
-	return held(g.tx.Exec(ctx, g.owner.expandOnce(mysqlHold, 0, g.nonce)))
-}
-
-// Verify locks the owner row again, because an implicit commit keeps the nonce but releases the row. The leave gives up the named lock
-// just before it commits, and only the row's lock covers that moment.
-func (g *mysqlGuard) Verify(ctx context.Context) error {
-	var intact bool
-	if err := g.tx.Tx.QueryRowContext(ctx, g.owner.expandOnce(mysqlVerify, 0, g.nonce)).Scan(&intact); err != nil {
-		return fmt.Errorf("verify the transaction before its commit, for which the function must have closed its rows: %w", err)
-	}
-	if !intact {
-		return ErrRolledBack
-	}
-	return nil
-}
-
-// Commit commits with its first statement, which turns autocommit on. The second only ends the transaction for database/sql.
-func (g *mysqlGuard) Commit(ctx context.Context) error {
-	err := g.exec(ctx, mysqlLeave)
-	if err != nil {
-		g.disconnect(ctx)
-		return mysqlCommitError(err)
-	}
-	return mysqlCommitError(g.tx.Commit(ctx))
-}
-
 func mysqlCommitError(err error) error {
-	switch {
-	case err == nil:
-		return nil
-	case MySQL.Classify(err) == Conflict:
+	if MySQL.Classify(err) == Conflict {
 		return fmt.Errorf("commit: %w", err)
-	default:
-		return CommitUnknown(err)
 	}
-}
-
-func (g *mysqlGuard) Rollback(ctx context.Context) error {
-	err := g.exec(ctx, mysqlRollback)
-	if err == nil && g.entered && g.exec(ctx, mysqlLeave) == nil {
-		return g.tx.Rollback(ctx)
-	}
-	g.disconnect(ctx) // a failed SET may still have taken the named lock
-	return err
-}
-
-func (g *mysqlGuard) disconnect(ctx context.Context) {
-	_ = g.exec(ctx, "ROLLBACK AND NO CHAIN RELEASE")
-	_ = g.tx.Rollback(ctx)
-	if g.tx.Conn != nil {
-		Discard(g.tx.Conn)
-	}
+	return CommitUnknown(err)
 }
 
 // withMySQLSettings makes each statement of fn commit by itself and return names in UTF-8, whatever the pool's defaults. It also sets

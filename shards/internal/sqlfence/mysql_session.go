@@ -80,7 +80,7 @@ func (s *MySQLSession) Hold(ctx context.Context, w *Watch, begin *driver.TxOptio
 		return err
 	}
 	return s.lockRow(ctx, begin, func() (driver.Rows, error) {
-		return s.Conn.QueryContext(ctx, w.owner.expandOnce(mysqlHoldInSession, 0, ""), nil)
+		return s.Conn.QueryContext(ctx, w.owner.expandOnce(mysqlHoldInSession, ""), nil)
 	})
 }
 

@@ -15,10 +15,6 @@ type Owner struct {
 	Dialect                Dialect
 	Cluster, Group, Worker string
 	Token                  uint64
-	// CachesStatements is set for a driver that runs a statement with parameters in one round trip.
-	CachesStatements bool
-	// Wrapped is set if the pool's connections know the roles of statements; see [RoleOf].
-	Wrapped bool
 	// ForbidDDL keeps the owner from creating tables and functions.
 	ForbidDDL bool
 	// Slots is shared by all pools of the shard, because they may lead to the same database.
@@ -28,7 +24,7 @@ type Owner struct {
 	byFunction bool
 	lockNames  []string // by slot
 
-	statements sync.Map // from statementKey to SQL
+	statements sync.Map // from a statement with variables to its SQL
 }
 
 // A group's name has neither a slash nor a colon, so the names of rows are unique. They contain no id, so a group that is created again
@@ -62,24 +58,16 @@ func (o *Owner) isOneOf(rows ...string) string { return "table_name IN (" + o.Di
 // values holds the SQL for the variables of a statement that do not follow from the owner.
 type values map[string]string
 
-type statementKey struct {
-	statement string
-	slot      int
-}
-
-// expandOnce is expand for the statements of transactions. It caches all but ${idle} and ${nonce}, of which a statement has at most one,
-// and inserts the value for that.
-func (o *Owner) expandOnce(statement string, slot int, value string) string {
+// expandOnce is expand for the statements of transactions. It caches all variables but ${idle}.
+func (o *Owner) expandOnce(statement, idle string) string {
 	const gap = "\x00" // no literal has it
-	key := statementKey{statement, slot}
-	cached, ok := o.statements.Load(key)
+	cached, ok := o.statements.Load(statement)
 	if !ok {
-		lock := o.mysqlLock(o.Dialect.literal(o.ownerRow(o.Shard)), decimal(o.Token), slot)
-		cached = o.expand(statement, values{"idle": gap, "nonce": gap, "lock": lock})
-		o.statements.Store(key, cached)
+		cached = o.expand(statement, values{"idle": gap})
+		o.statements.Store(statement, cached)
 	}
 	text, _ := cached.(string)
-	return strings.Replace(text, gap, value, 1)
+	return strings.Replace(text, gap, idle, 1)
 }
 
 // expand fills in a statement's variables. It does not scan what it has inserted, so a shard's name can contain anything.

@@ -8,23 +8,25 @@ import (
 	"time"
 )
 
-var errEnded = errors.New("SHARD_TX_ENDED: the function has sent COMMIT or ROLLBACK, so its later statements were not fenced; remove that statement")
-
-// postgresGuard relies on the server after an error. PostgreSQL then rejects every statement until the transaction ends or returns to a
-// savepoint, and every savepoint is younger than the locks of the hold.
-type postgresGuard struct {
-	Tx
-
-	owner *Owner
-}
-
-// Hold takes the row's advisory lock, and locks the row itself only where it must. docs/reference/sql-fence.md has the proof.
-func (g postgresGuard) Hold(ctx context.Context, idle time.Duration) error {
-	err := held(g.sendHold(ctx, idle))
-	if err == nil {
-		return nil
+// holdPostgres takes the row's advisory lock, and locks the row itself only where it must. docs/reference/sql-fence.md has the proof.
+//
+// After an error, PostgreSQL rejects every statement until the transaction ends or returns to a savepoint, and every savepoint is
+// younger than these locks. So the connection only has to refuse the statements that end a transaction.
+func (o *Owner) holdPostgres(ctx context.Context, tx Tx, idle time.Duration) (rows int64, err error) {
+	timeout := ""
+	if idle > 0 {
+		timeout = ceiling(idle, time.Millisecond)
 	}
-	return postgresHoldError(err)
+	switch {
+	case o.byFunction && isPlain(o.Shard) && isPlain(o.Cluster): // other text would depend on the session's encoding
+		return tx.Exec(ctx, postgresHoldPrepared, o.ownerRow(o.Shard), o.Cluster, int64(o.Token), timeout)
+	case o.byFunction:
+		return tx.Exec(ctx, o.expandOnce(postgresHoldByFunction, "'"+timeout+"'"))
+	case idle > 0:
+		return tx.Exec(ctx, o.expandOnce(postgresHold, "'"+timeout+"'"))
+	default:
+		return tx.Exec(ctx, o.expandOnce(postgresHold, "current_setting('idle_in_transaction_session_timeout')"))
+	}
 }
 
 func postgresHoldError(err error) error {
@@ -39,42 +41,10 @@ func postgresHoldError(err error) error {
 	}
 }
 
-func (g postgresGuard) sendHold(ctx context.Context, idle time.Duration) (int64, error) {
-	o, timeout := g.owner, ""
-	if idle > 0 {
-		timeout = ceiling(idle, time.Millisecond)
-	}
-	switch {
-	case o.byFunction && o.CachesStatements && isPlain(o.Shard) && isPlain(o.Cluster): // other text would depend on the session's encoding
-		return g.Exec(ctx, postgresHoldPrepared, o.ownerRow(o.Shard), o.Cluster, int64(o.Token), timeout)
-	case o.byFunction:
-		return g.Exec(ctx, o.expandOnce(postgresHoldByFunction, 0, "'"+timeout+"'"))
-	case idle > 0:
-		return g.Exec(ctx, o.expandOnce(postgresHold, 0, "'"+timeout+"'"))
-	default:
-		return g.Exec(ctx, o.expandOnce(postgresHold, 0, "current_setting('idle_in_transaction_session_timeout')"))
-	}
-}
-
-func (postgresGuard) Verify(context.Context) error { return nil }
-
-func (g postgresGuard) Commit(ctx context.Context) error {
-	ended := g.HasEnded()
-	err := g.Tx.Commit(ctx)
-	if err == nil && ended { // the server only warns of a COMMIT outside a transaction
-		return CommitUnknown(errEnded)
-	}
-	if err == nil {
-		return nil
-	}
-	return postgresCommitError(err)
-}
-
 func postgresCommitError(err error) error {
-	// The server responds to the COMMIT of a failed transaction with no error, so pgx and lib/pq make one up, which has no code. If they
-	// reword it, the outcome merely counts as unknown.
-	if oneOf(err.Error(), "commit unexpectedly resulted in rollback",
-		"pq: Could not complete operation in a failed transaction", "pq: could not complete operation in a failed transaction") {
+	// The server responds to the COMMIT of a failed transaction with no error, so pgx makes one up, which has no code. If pgx rewords it,
+	// the outcome merely counts as unknown.
+	if err.Error() == "commit unexpectedly resulted in rollback" {
 		return fmt.Errorf("%w: %w", ErrRolledBack, err)
 	}
 	// Errors of these classes concern the connection or the server, and can follow the commit record.

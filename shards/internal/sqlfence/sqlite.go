@@ -3,72 +3,58 @@ package sqlfence
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"fmt"
 	"reflect"
+	"runtime"
+	"sync"
+	"sync/atomic"
 	"time"
+	"weak"
 )
 
-// sqliteGuard holds the database's write lock. SQLite releases that when it rolls back by itself, as after a full disk, an interrupt or
-// ON CONFLICT ROLLBACK, and each further statement would then commit alone. No setting turns that off, so the guard has two defenses:
-//
-//   - If it can reach the driver's commit hook, it refuses all commits until its own.
-//   - Otherwise it keeps a query open, whose read transaction survives the rollback. With a rollback journal, that blocks every claim.
-//     In WAL mode, it makes the connection's writes fail once another connection has written, as a claim does. This is the second
-//     choice because it does not keep the transaction atomic, and because SQLite cannot drop a table while a query is open.
+// sqliteGuard holds the database's write lock. SQLite releases that when the function ends the transaction, and when it rolls back by
+// itself, as after a full disk, an interrupt or ON CONFLICT ROLLBACK. Each further statement would then commit alone. Only the connection's
+// commit hook can prevent that, so the guard refuses all commits until its own, and refuses a connection whose hook it cannot reach.
 type sqliteGuard struct {
-	owner  *Owner
-	tx     StdTx
-	hooked bool
-	open   *sql.Rows
+	Tx
+
+	owner *Owner
+	conn  *sql.Conn // nil if the application has begun the transaction
 }
 
 func (g *sqliteGuard) Hold(ctx context.Context, _ time.Duration) error {
-	if g.tx.Conn == nil {
-		if err := ensureBusyTimeout(ctx, g.tx.Tx); err != nil {
-			return err
-		}
+	if g.conn == nil {
+		return unsupportedError{"on SQLite, the transactions of a Pool could commit outside the fence; call shardsql.Do, Poll or Consume " +
+			"with the *sql.DB, and give the function's *sql.Tx to your library"}
 	}
-	if err := held(g.tx.Exec(ctx, g.owner.expand(sqliteHold, nil))); err != nil {
+	if !g.refuseCommits(true) {
+		return unsupportedError{"this SQLite connection has no commit hook, so a statement could commit outside the fence; " +
+			`import modernc.org/sqlite, and write sql.Open("sqlite", file)`}
+	}
+	if err := held(g.Exec(ctx, g.owner.expandOnce(sqliteHold, ""))); err != nil {
 		return err
 	}
-	if _, err := g.tx.Exec(ctx, "SAVEPOINT weir_shard_fence"); err != nil {
-		return err
-	}
-	g.hooked = g.tx.Conn != nil && refuseCommits(g.tx.Conn, true)
-	if g.hooked {
-		return nil
-	}
-	var err error
-	g.open, err = g.tx.Tx.QueryContext(context.WithoutCancel(ctx), "SELECT 1 FROM weir_shard_fence") // it must last until the transaction ends
-	if err != nil {
-		return err
-	}
-	g.open.Next() // some drivers start a query only now
-	return g.open.Err()
+	_, err := g.Exec(ctx, "SAVEPOINT weir_shard_fence")
+	return err
 }
 
 func (g *sqliteGuard) Verify(ctx context.Context) error {
-	_, err := g.tx.Exec(ctx, "RELEASE weir_shard_fence")
-	switch {
-	case err == nil || errors.Is(err, sql.ErrTxDone) || ctx.Err() != nil:
+	_, err := g.Exec(ctx, "RELEASE weir_shard_fence")
+	if err == nil || errors.Is(err, sql.ErrTxDone) || ctx.Err() != nil {
 		return err
-	case g.hooked:
-		return fmt.Errorf("%w: %w", ErrRolledBack, err)
-	default:
-		return CommitUnknown(fmt.Errorf("SQLite rolled back after an error that the function ignored, and ran the later statements alone: %w", err))
 	}
+	return fmt.Errorf("%w: %w", ErrRolledBack, err)
 }
 
 func (g *sqliteGuard) Commit(ctx context.Context) error {
-	g.release()
-	err := g.tx.Commit(ctx)
+	g.refuseCommits(false)
+	err := g.Tx.Commit(ctx)
 	if err == nil {
 		return nil
 	}
-	if g.tx.Conn != nil {
-		_, _ = g.tx.Conn.ExecContext(ctx, "ROLLBACK TRANSACTION") // SQLite keeps the transaction open, and not every driver ends it
-	}
+	_, _ = g.conn.ExecContext(ctx, "ROLLBACK TRANSACTION") // SQLite keeps the transaction open, and not every driver ends it
 	if code, _ := sqliteCode(err); oneOf(code, sqliteBusy, sqliteConstraint) {
 		return fmt.Errorf("commit: %w", err)
 	}
@@ -77,50 +63,72 @@ func (g *sqliteGuard) Commit(ctx context.Context) error {
 
 // Rollback has no connection to lose. SQLite's error means that it has rolled back already.
 func (g *sqliteGuard) Rollback(ctx context.Context) error {
-	_ = g.tx.Rollback(ctx)
-	g.release()
+	_ = g.Tx.Rollback(ctx)
+	if g.conn != nil {
+		g.refuseCommits(false)
+	}
 	return nil
 }
 
-func (g *sqliteGuard) release() {
-	if g.hooked {
-		refuseCommits(g.tx.Conn, false)
-	}
-	if g.open != nil {
-		_ = g.open.Close()
-	}
-}
-
-// refuseCommits sets or removes the commit hook of a connection of modernc.org/sqlite, and returns false for any other. The method's
-// parameter has a type of that driver, so no interface here could name it. mattn/go-sqlite3 has a similar method, but keeps every hook in
-// memory until the connection is closed.
-func refuseCommits(conn *sql.Conn, refuse bool) (done bool) {
-	var hook func() int32
-	if refuse {
-		hook = func() int32 { return 1 }
-	}
-	argument := reflect.ValueOf(hook)
-	_ = conn.Raw(func(driverConn any) error {
-		register := reflect.ValueOf(driverConn).MethodByName("RegisterCommitHook")
-		done = register.IsValid() && register.Type().NumIn() == 1 && argument.Type().AssignableTo(register.Type().In(0))
-		if done {
-			register.Call([]reflect.Value{argument})
-		}
+// refuseCommits reports whether it has reached the hook.
+func (g *sqliteGuard) refuseCommits(refuse bool) (done bool) {
+	_ = g.conn.Raw(func(conn any) error {
+		done = setCommitHook(conn, refuse)
 		return nil
 	})
 	return done
 }
 
-// Prepare readies a connection from the application's pool for a claim or a transaction.
+// setCommitHook knows the drivers by their methods, because this package may not import them.
+func setCommitHook(conn any, refuse bool) bool {
+	switch conn := conn.(type) {
+	case interface{ Raw() driver.Conn }: // otelsql
+		return setCommitHook(conn.Raw(), refuse)
+	case mattnConn:
+		refusalOf(conn).Store(refuse)
+		return true
+	}
+	var hook func() int32
+	if refuse {
+		hook = func() int32 { return 1 }
+	}
+	// In modernc.org/sqlite, the parameter has a type of the driver, so no interface here could name the method.
+	register, argument := reflect.ValueOf(conn).MethodByName("RegisterCommitHook"), reflect.ValueOf(hook)
+	found := register.IsValid() && register.Type().NumIn() == 1 && argument.Type().AssignableTo(register.Type().In(0))
+	if found {
+		register.Call([]reflect.Value{argument})
+	}
+	return found
+}
+
+// mattnConn is a connection of mattn/go-sqlite3. It keeps every hook in memory until it is closed, so it gets only one, with a switch.
+type mattnConn interface{ RegisterCommitHook(hook func() int) }
+
+// refusals maps a weak pointer to a mattnConn to its switch.
+var refusals sync.Map //nolint:gochecknoglobals // the driver's connection has no place for it
+
+func refusalOf(conn mattnConn) *atomic.Bool {
+	address := (*byte)(reflect.ValueOf(conn).UnsafePointer())
+	key := any(weak.Make(address))
+	stored, known := refusals.LoadOrStore(key, new(atomic.Bool))
+	refuse, _ := stored.(*atomic.Bool)
+	if !known {
+		runtime.AddCleanup(address, refusals.Delete, key)
+		conn.RegisterCommitHook(func() int {
+			if refuse.Load() {
+				return 1
+			}
+			return 0
+		})
+	}
+	return refuse
+}
+
+// Prepare makes a SQLite connection from the application's pool wait for the writers of other processes. By default it would fail at once.
 func (d Dialect) Prepare(ctx context.Context, conn *sql.Conn) error {
 	if d != SQLite {
 		return nil
 	}
-	return ensureBusyTimeout(ctx, conn)
-}
-
-// ensureBusyTimeout makes a SQLite connection wait for the writers of other processes. By default it would fail at once.
-func ensureBusyTimeout(ctx context.Context, conn querier) error {
 	var ms int
 	err := conn.QueryRowContext(ctx, "PRAGMA busy_timeout").Scan(&ms)
 	if err == nil && ms == 0 {

@@ -149,31 +149,13 @@ WHERE table_name IN (${rows}) AND start_key = '' AND ${condition} FOR UPDATE SKI
 	mysqlUpdate = `UPDATE weir_shard_fence FORCE INDEX (PRIMARY) SET ${assignment}
 WHERE table_name IN (${rows}) AND start_key = '' AND ${condition} AND ${free}`
 
-	mysqlEnter = `SET @weir_autocommit = @@autocommit, @weir_completion = @@completion_type, @weir_timeout = @@wait_timeout,
-  @weir_locked = GET_LOCK(${lock}, @@innodb_lock_wait_timeout), autocommit = 0, completion_type = 'RELEASE',
-  wait_timeout = CAST(IF(EXISTS (SELECT 1 FROM weir_shard_fence WHERE ${own} FOR UPDATE), ${idle}, 1) AS UNSIGNED)`
-
-	mysqlHold = `UPDATE weir_shard_fence SET backend = CONNECTION_ID(), resume_ts = ${nonce} WHERE ${own} AND @weir_locked`
-
-	mysqlVerify = `SELECT count(*) FROM weir_shard_fence WHERE ${own} AND resume_ts = ${nonce} FOR UPDATE`
-
 	mysqlSlotName = `CONCAT(LEFT(${lock}, 60), '/', ${slot})`
-
-	mysqlEnterParallel = `SET @weir_autocommit = @@autocommit, @weir_completion = @@completion_type,
-  @weir_timeout = @@wait_timeout, @weir_locked = GET_LOCK(${lock}, @@innodb_lock_wait_timeout),
-  autocommit = 0, completion_type = 'RELEASE', wait_timeout = CAST(
-    IF(EXISTS (SELECT 1 FROM weir_shard_fence WHERE ${own} LOCK IN SHARE MODE), GREATEST(${idle}, 2), 1) AS UNSIGNED)`
-
-	mysqlHeld = `SELECT @weir_locked <=> 1 AND @@wait_timeout > 1, ${read_only}`
 
 	mysqlSavepoint = `SAVEPOINT weir_fence`
 
 	mysqlReleaseSavepoint = `RELEASE SAVEPOINT weir_fence`
 
 	mysqlRollback = `ROLLBACK AND NO CHAIN NO RELEASE`
-
-	mysqlLeave = `SET @weir_locked = RELEASE_LOCK(${lock}), autocommit = 1,
-  autocommit = @weir_autocommit, completion_type = @weir_completion, wait_timeout = @weir_timeout`
 
 	mysqlTerminate = `KILL IS_USED_LOCK(${lock})`
 )

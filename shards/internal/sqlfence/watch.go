@@ -34,7 +34,7 @@ type Begin struct{}
 
 // Beginning returns the context with which the owner begins a transaction.
 func (o *Owner) Beginning(ctx context.Context) context.Context {
-	if !o.Wrapped {
+	if o.Dialect == SQLite {
 		return ctx
 	}
 	return withRole(ctx, Begin{})
@@ -43,11 +43,12 @@ func (o *Owner) Beginning(ctx context.Context) context.Context {
 // Watch is the guard of a transaction on a wrapped connection, and the role of its hold. From that statement until the transaction's end,
 // the connection sends nothing that could run outside the transaction, and records here what has gone wrong.
 type Watch struct {
-	// ReadOnly means that there is nothing to hold. The statement then only delivers the watch, and is not sent.
-	ReadOnly bool
+	// With ReadOnly, there is nothing to hold. The statement then only delivers the watch, and is not sent.
+	Mode
+
 	// Pending is set while the connection has postponed the hold, or awaits its result. It sends no commit meanwhile.
 	Pending atomic.Bool
-	// Open is set while the connection knows that it has not sent the transaction's end.
+	// Open is set from when the connection gets the watch until it sends the transaction's end.
 	Open atomic.Bool
 
 	owner   *Owner
@@ -80,14 +81,25 @@ func (w *Watch) err() error {
 }
 
 // Hold implements Guard. On PostgreSQL it may return before the hold has run; see [Watch.Explain].
-func (w *Watch) Hold(ctx context.Context, idle time.Duration) error {
+func (w *Watch) Hold(ctx context.Context, idle time.Duration) (err error) {
 	w.idle = idle
 	ctx = withRole(ctx, w)
-	if w.owner.Dialect == PostgreSQL && !w.ReadOnly {
-		return postgresGuard{owner: w.owner, Tx: w.tx}.Hold(ctx, idle)
+	dialect := w.owner.Dialect
+	if dialect == PostgreSQL && !w.ReadOnly {
+		err = held(w.owner.holdPostgres(ctx, w.tx, idle))
+	} else {
+		_, err = w.tx.Exec(ctx, deliverWatch)
 	}
-	_, err := w.tx.Exec(ctx, deliverWatch)
-	return err
+	// A Pool may begin its transactions on other connections than those of the *sql.DB that Detect has seen.
+	responded := err == nil || errors.Is(err, ErrNotHeld) || dialect.Classify(err) == Refused
+	switch {
+	case responded && !w.Open.Load():
+		return dialect.notWrapped("the pool that begins the transactions")
+	case err != nil:
+		return postgresHoldError(err)
+	default:
+		return nil
+	}
 }
 
 // Verify implements Guard.
