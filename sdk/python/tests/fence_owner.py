@@ -2,7 +2,7 @@
 
 Each line of input is a JSON array: a method of Owner and its arguments. The response is {} or {"error": ...}. SQLite
 has no network on which the test could pause it, so {"reached": ...} precedes each statement and waits for a line.
-This also runs with the packages of releases 0.4.0 and 0.5.0.
+This also runs with the packages of earlier releases.
 """
 
 import asyncio

@@ -132,16 +132,6 @@ def test_the_helpers_of_pymysql(store):
     assert store.values() == [1, 2, 3]
 
 
-@only("pymysql")
-@pytest.mark.parametrize("statement", ["DROP TABLE IF EXISTS missing", "ANALYZE TABLE missing"])
-def test_an_implicit_commit_is_not_reported_as_a_rollback(store, statement):
-    with pytest.raises(weir.sql.CommitUnknown), store.db.transaction(store.shard(1)) as cursor:
-        cursor.execute(store.insert(1))
-        cursor.execute(statement)
-        cursor.execute(store.insert(2))
-    assert store.values() == [1]
-
-
 class OwnConnection(sqlite3.Connection):
     def execute(self, sql):
         return super().execute(sql)

@@ -5,7 +5,7 @@ from weir._sql.syntax import MYSQL, POSTGRES, SQLITE
 FUNCTION = "CREATE FUNCTION f() RETURNS int BEGIN ATOMIC SELECT CASE WHEN true THEN 1 END; END"
 
 
-@pytest.mark.parametrize("syntax", [POSTGRES[False], MYSQL[True], SQLITE])
+@pytest.mark.parametrize("syntax", [POSTGRES[False], SQLITE])
 @pytest.mark.parametrize("sql, ending", [
     ("commit", "COMMIT"),
     (b";\n Rollback;", "ROLLBACK"),
@@ -34,12 +34,6 @@ def test_every_database(syntax, sql, ending):
     (POSTGRES[False], "SELECT E'a'\n'\\''; END --'", "END"),
     (POSTGRES[False], FUNCTION, None),
     (POSTGRES[False], FUNCTION + "; END", "END"),
-    (MYSQL[True], "# again\nSTART TRANSACTION", "START"),
-    (MYSQL[True], "/*!50000 COMMIT */", "COMMIT"),
-    (MYSQL[True], "LOCK TABLES t WRITE", "LOCK"),
-    (MYSQL[True], "BEGIN NOT ATOMIC SELECT 1; END", None),
-    (MYSQL[True], r"SELECT '\'; COMMIT; #'", None),
-    (MYSQL[False], r"SELECT '\'; COMMIT; #'", "COMMIT"),
     (SQLITE, "\ufeffEND TRANSACTION", "END"),
     (SQLITE, "CREATE TRIGGER t AFTER DELETE ON a BEGIN SELECT 1; END;", None),
 ])
@@ -61,3 +55,13 @@ def test_one_database(syntax, sql, ending):
 ])
 def test_writes_are_told_from_reads(sql, word):
     assert POSTGRES[False].writing(sql) == word
+
+
+@pytest.mark.parametrize("backslashes, sql, word", [
+    (True, "# DELETE\nSELECT 1", None),
+    (True, "/*!50000 DELETE FROM t */", "DELETE"),
+    (True, r"SELECT '\'; TRUNCATE t; #'", None),
+    (False, r"SELECT '\'; TRUNCATE t; #'", "TRUNCATE"),
+])
+def test_writes_are_found_in_the_syntax_of_mysql(backslashes, sql, word):
+    assert MYSQL[backslashes].writing(sql) == word

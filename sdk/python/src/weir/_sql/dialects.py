@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 from weir._errors import WeirError, describe
 from weir._shard import Loss, Shard, ownership_of
 from weir._sql import statements as sql
-from weir._sql.failures import CommitUnknown, Failure, classify, read_only_server, sql_state
+from weir._sql.failures import Failure, classify, read_only_server, sql_state
 
 # The number of named locks that an owner row has on MySQL. It is part of the format.
 SLOTS = 16
@@ -82,6 +82,7 @@ class Link(ABC):
     server_is_read_only: str
     empty = "''"
     unless_present = " ON CONFLICT DO NOTHING"
+    is_dirty = False  # the session may still have a transaction, a lock or a setting of the fence
 
     def __init__(self, connection: Any, owner: Owner, read_only: bool = False) -> None:
         self.connection = connection
@@ -164,12 +165,17 @@ class Link(ABC):
         """Begins a transaction, and protects the owner row if it still has the token."""
 
     @abstractmethod
-    def is_intact(self) -> bool:
-        """Reports whether the transaction that holds the row is still the current one, and can commit."""
+    def _verify(self) -> bool:
+        """Is `is_intact`, but may raise the server's error for a failed transaction."""
 
-    @abstractmethod
-    def may_have_committed(self) -> bool:
-        """Tells a commit from a rollback, for a transaction that has ended inside its block."""
+    def is_intact(self) -> bool:
+        """Precedes the commit, and reports whether the transaction that holds the row is still the current one."""
+        try:
+            return self._verify()
+        except Exception as error:
+            if classify(error) != Failure.REFUSED:
+                raise
+            return False  # the commit of a failed transaction would roll it back, without an error
 
     def use_functions(self) -> str:
         """Follows a complete claim. It returns the obstacle if transactions cannot use the fence's functions."""
@@ -254,9 +260,6 @@ class PostgreSQL(Link):
         details = self.query(sql.POSTGRES_DESCRIBE, pid=pid)
         return f"session {pid} ({details[0][0] if details else ''})"
 
-    def may_have_committed(self) -> bool:
-        return True  # the server never leaves a transaction by itself, so a call has bypassed the guard
-
     def transacting(self) -> AbstractContextManager[None]:
         return attribute(self.connection, "autocommit", False)
 
@@ -291,24 +294,19 @@ class PostgreSQL(Link):
         """Begins a transaction with a query, and returns its number of rows."""
         return self._count(text)
 
-    @abstractmethod
-    def _verify(self) -> bool:
-        """Is `is_intact`, but may raise the server's error for a failed transaction."""
-
-    def is_intact(self) -> bool:
-        try:
-            return self._verify()
-        except Exception as error:
-            if classify(error) != Failure.REFUSED:
-                raise
-            return False  # the commit of a failed transaction would roll it back, without an error
-
 
 class MySQL(Link):
+    """Runs every transaction as an XA transaction, which only a statement with its random id can end.
+
+    MySQL otherwise commits before DDL, lets procedures commit, and continues after a deadlock without the owner row's
+    lock. Inside XA, the server rejects all of that. Nothing is prepared, so the end of the session still rolls back.
+    """
+
     kind = "mysql"
     tables = sql.MYSQL_TABLES
     server_is_read_only = sql.MYSQL_READ_ONLY
     unless_present = " ON DUPLICATE KEY UPDATE epoch = epoch"
+    _can_roll_back = False
 
     def _encoded(self, digits: str) -> str:
         return f"_utf8mb4 X'{digits}'"
@@ -373,63 +371,56 @@ class MySQL(Link):
         only_first: AbstractContextManager[int] = nullcontext(0)
         with slots.take() if self._owner.parallel and not self.read_only else only_first as slot:
             self._values["lock"] = self._lock(self._values["owner_row"], self.shard.token, slot)
-            self._entered = False
             yield
 
     def hold(self, idle: float) -> bool:
-        if self.read_only:
-            self.execute("START TRANSACTION READ ONLY")
-            return True
-        parallel = self._owner.parallel
-        self.execute("BEGIN")  # if the next statement ran with autocommit, MariaDB would ignore the final COMMIT
-        self.execute(
-            sql.MYSQL_ENTER_PARALLEL if parallel else sql.MYSQL_ENTER, idle=math.ceil(idle) or "@@wait_timeout",
-        )
-        self._entered = True
-        if parallel:
-            self.execute(sql.MYSQL_SAVEPOINT)
-            (held, read_only), = self.query(sql.MYSQL_HELD)
-            if read_only:  # a shared lock succeeds there, unlike the write below
-                raise read_only_server()
-            return bool(held)
-        self._values["nonce"] = f"'{secrets.randbits(64)}'"
-        return self.execute(sql.MYSQL_HOLD) > 0
-
-    def is_intact(self) -> bool:
-        if self.read_only:
-            return True
-        if not self._owner.parallel:
-            return self.query(sql.MYSQL_VERIFY) == [(1,)]
+        self.is_dirty = True
+        self._values["xid"] = f"'weir-{secrets.token_hex(16)}'"  # it must be unique in the whole server
         try:
-            self.execute(sql.MYSQL_RELEASE_SAVEPOINT)
+            self._start()
         except Exception as error:
-            if classify(error) != Failure.REFUSED:
+            if error.args[:1] not in ((1400,), (1568,)):
                 raise
-            message = "the transaction has ended inside its block, which has ignored a deadlock or run DDL"
-            raise CommitUnknown("SHARD_COMMIT_UNKNOWN", message) from error
+            self.connection.commit()  # a pool's listener has begun a transaction, which BEGIN would commit too
+            self._start()
+        held = self.read_only or self._enter(idle)
+        self._can_roll_back = True  # after an error above, the state is unknown, and the connection is discarded
+        return held
+
+    def _start(self) -> None:
+        if self.read_only:
+            self.execute("SET TRANSACTION READ ONLY")
+        self.execute("XA START ${xid}")
+
+    def _enter(self, idle: float) -> bool:
+        locking = "LOCK IN SHARE MODE" if self._owner.parallel else "FOR UPDATE"
+        self.execute(sql.MYSQL_ENTER, locking=locking, idle=math.ceil(idle) or "@@wait_timeout")
+        (held, read_only), = self.query(sql.MYSQL_HELD)
+        if read_only:  # the lock can succeed there
+            raise read_only_server()
+        return bool(held)
+
+    def _verify(self) -> bool:
+        """Only this statement reliably tells of a rollback by the server. MariaDB would still accept the commit."""
+        self.execute("XA END ${xid}")
         return True
 
-    def may_have_committed(self) -> bool:
-        """A nonce that has outlasted its transaction was committed. A savepoint is gone either way."""
-        return not self.read_only and (self._owner.parallel or self.is_intact())
-
     def commit(self) -> None:
-        if self.read_only:  # a rollback also discards whatever has followed the transaction's end
-            self.connection.rollback()
-            return
-        self.execute(sql.MYSQL_LEAVE)  # this commits
-        self._entered = False
+        self._finish("XA COMMIT ${xid} ONE PHASE")
 
     def rollback(self) -> None:
-        if self.read_only:
-            self.connection.rollback()
-            return
-        if not self._entered:  # a SET that has failed may still have taken the named lock
-            raise WeirError("SHARD_TX_ROLLED_BACK", "the state of the session is unknown")
-        self.execute(sql.MYSQL_ROLLBACK)
-        self.execute(sql.MYSQL_LEAVE)
-        self._entered = False
-        self.connection.rollback()
+        if self._can_roll_back:
+            with suppress(Exception):  # it has been sent before, or the server has rolled back
+                self._verify()
+            self._finish("XA ROLLBACK ${xid}")
+
+    def _finish(self, statement: str) -> None:
+        self.execute(statement)
+        self._can_roll_back = False
+        with suppress(Exception):  # the outcome is settled, and a dirty connection is discarded
+            if not self.read_only:
+                self.execute(sql.MYSQL_LEAVE)
+            self.is_dirty = False
 
 
 class SQLite(Link):
@@ -461,14 +452,6 @@ class SQLite(Link):
         self.execute("SAVEPOINT weir_fence")
         return held
 
-    def is_intact(self) -> bool:
-        try:
-            self.execute("RELEASE weir_fence")
-        except Exception as error:
-            if classify(error) != Failure.REFUSED:
-                raise
-            return False
+    def _verify(self) -> bool:
+        self.execute("RELEASE weir_fence")
         return True
-
-    def may_have_committed(self) -> bool:
-        return False  # by itself, SQLite only rolls back

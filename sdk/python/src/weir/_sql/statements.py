@@ -159,23 +159,12 @@ MYSQL_TABLES = (
 MYSQL_READ_ONLY = """CAST(@@read_only AS CHAR) NOT IN ('0', 'OFF')
   OR CAST(@@innodb_read_only AS CHAR) NOT IN ('0', 'OFF')"""
 MYSQL_LOCK = "SHA2(CONCAT(CAST(DATABASE() AS BINARY), '/', ${row}, '/', ${epoch}), 256)"
-MYSQL_ENTER = """SET @weir_autocommit = @@autocommit, @weir_completion = @@completion_type,
-  @weir_timeout = @@wait_timeout,
-  @weir_locked = GET_LOCK(${lock}, @@innodb_lock_wait_timeout), autocommit = 0, completion_type = 'RELEASE',
-  wait_timeout = CAST(IF(EXISTS (SELECT 1 FROM weir_shard_fence WHERE ${own} FOR UPDATE), ${idle}, 1) AS UNSIGNED)"""
-MYSQL_HOLD = "UPDATE weir_shard_fence SET backend = CONNECTION_ID(), resume_ts = ${nonce} WHERE ${own} AND @weir_locked"
-MYSQL_VERIFY = "SELECT count(*) FROM weir_shard_fence WHERE ${own} AND resume_ts = ${nonce} FOR UPDATE"
 MYSQL_SLOT = "CONCAT(LEFT(${lock}, 60), '/', ${slot})"
-MYSQL_ENTER_PARALLEL = """SET @weir_autocommit = @@autocommit, @weir_completion = @@completion_type,
-  @weir_timeout = @@wait_timeout, @weir_locked = GET_LOCK(${lock}, @@innodb_lock_wait_timeout),
-  autocommit = 0, completion_type = 'RELEASE', wait_timeout = CAST(
-    IF(EXISTS (SELECT 1 FROM weir_shard_fence WHERE ${own} LOCK IN SHARE MODE), GREATEST(${idle}, 2), 1) AS UNSIGNED)"""
+MYSQL_ENTER = """SET @weir_timeout = @@wait_timeout, @weir_locked = GET_LOCK(${lock}, @@innodb_lock_wait_timeout),
+  wait_timeout = CAST(
+    IF(EXISTS (SELECT 1 FROM weir_shard_fence WHERE ${own} ${locking}), GREATEST(${idle}, 2), 1) AS UNSIGNED)"""
 MYSQL_HELD = "SELECT @weir_locked <=> 1 AND @@wait_timeout > 1, ${read_only}"
-MYSQL_SAVEPOINT = "SAVEPOINT weir_fence"
-MYSQL_RELEASE_SAVEPOINT = "RELEASE SAVEPOINT weir_fence"
-MYSQL_ROLLBACK = "ROLLBACK AND NO CHAIN NO RELEASE"
-MYSQL_LEAVE = """SET @weir_locked = RELEASE_LOCK(${lock}), autocommit = 1,
-  autocommit = @weir_autocommit, completion_type = @weir_completion, wait_timeout = @weir_timeout"""
+MYSQL_LEAVE = "SET @weir_locked = RELEASE_LOCK(${lock}), wait_timeout = @weir_timeout"
 MYSQL_UNLOCKED_ROWS = """SELECT table_name FROM weir_shard_fence FORCE INDEX (PRIMARY)
 WHERE table_name IN (${rows}) AND start_key = '' AND ${condition} FOR UPDATE SKIP LOCKED"""
 MYSQL_UPDATE = """UPDATE weir_shard_fence FORCE INDEX (PRIMARY) SET ${assignment}
