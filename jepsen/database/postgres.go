@@ -23,6 +23,7 @@ func postgresRun(ctx context.Context, kind Kind, program, data string, port int,
 		"listen_addresses=127.0.0.1",
 		"unix_socket_directories=",
 		"max_connections=300",
+		"max_prepared_transactions=20",
 		"jit=off",
 		"log_line_prefix=%m [%p] ",
 	}
@@ -30,7 +31,7 @@ func postgresRun(ctx context.Context, kind Kind, program, data string, port int,
 		settings = append(settings, "shared_buffers=32MB", "fsync=off", "full_page_writes=off")
 	}
 	if kind != PostgreSQL {
-		settings = append(settings, "wal_level=logical", "max_replication_slots=200", "max_wal_senders=200", "max_prepared_transactions=20")
+		settings = append(settings, "wal_level=logical", "max_replication_slots=200", "max_wal_senders=200")
 		known, err := exec.CommandContext(ctx, program, "--describe-config").Output()
 		if err != nil {
 			return nil, fmt.Errorf("read the settings of %s: %w", program, err)

@@ -137,6 +137,7 @@ func TestThePrintedDDLSufficesForAnAccountThatMayCreateNothing(t *testing.T) {
 	python := newPythonPackage(t, repository)
 	each(t, []target{postgres15, postgres18, mysql8, mariadb}, func(t *testing.T, r *rig) {
 		r.applyPrintedDDL(binary)
+		r.createMadeUp()
 		worker := r.as("worker")
 		_, err := worker.pool(1).Exec("CREATE TABLE anything (id INT)")
 		require.Regexp(t, "denied", err)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/internal/sqlfence"
+	"github.com/weir-project/weir/shards/internal/worker"
 )
 
 var cursorName = regexp.MustCompile(`^[A-Za-z0-9_.-]{1,64}$`)
@@ -28,8 +29,11 @@ type Events struct {
 // splits, merges and restores occur. The taken events count as the shard's load.
 //
 // name identifies the cursor within the group. If the database loses a cursor that the shard has used, Consume fails with
-// SHARD_CURSOR_LOST instead of starting over. No event may become visible after one with a higher position, which an ordinary
-// auto-increment id does not ensure; docs/shards/cursors.md has queries that do.
+// SHARD_CURSOR_LOST instead of starting over.
+//
+// An id can commit after a higher one. On PostgreSQL, the cursor therefore waits for the table's open writers, so serial and identity
+// columns are safe. Where it cannot tell, as with MySQL's AUTO_INCREMENT, Consume fails with SHARD_CURSOR_UNSAFE. Ids that the application
+// computes must become visible in order; docs/shards/cursors.md shows a counter that ensures that.
 func Consume(
 	ctx context.Context, db *sql.DB, s *shards.Shard, name string, events Events, fn func(context.Context, *sql.Tx, *Cursor) error,
 	options ...Option,
@@ -47,7 +51,14 @@ func (p *Pool[T]) Consume(
 	if events.Table == "" || events.Column == "" {
 		return fmt.Errorf(`%w: name the table of events and its column of ids, as in shardsql.Events{Table: "events", Column: "id"}`, errCursorMisused)
 	}
-	c := consumer[T]{pool: p, shard: s, name: name, fn: fn, options: options}
+	type cursorKey string
+	shard := (*worker.Shard)(s)
+	if first, _ := loadOrCreate(shard.Claims(), cursorKey(name), func() Events { return events }); first != events {
+		return fmt.Errorf("%w: the cursor %q already follows the column %q of %q; give each table its own name", errCursorMisused, name, first.Column, first.Table)
+	}
+	c := &consumer[T]{pool: p, shard: s, name: name, fn: fn, options: options}
+	c.lookout = lookout{shard: shard, cursor: name, events: sqlfence.Events(events), db: p.db, connect: c.onConnection}
+	defer c.lookout.endWait()
 	return repeat(ctx, s, options, c.step)
 }
 
@@ -59,6 +70,7 @@ type consumer[T any] struct {
 	fn      func(context.Context, T, *Cursor) error
 	options []Option
 	rows    *sqlfence.Cursor // nil if they must be read
+	lookout lookout
 }
 
 func (c *consumer[T]) step(ctx context.Context) (busy bool, err error) {
@@ -67,21 +79,30 @@ func (c *consumer[T]) step(ctx context.Context) (busy bool, err error) {
 			return false, err
 		}
 	}
+	horizon, err := c.lookout.horizon(ctx)
+	if err != nil {
+		return false, err
+	}
 	var cursor *Cursor
 	err = c.pool.Do(ctx, c.shard, func(ctx context.Context, tx T) error {
-		cursor = &Cursor{keys: c.shard.Keys(), inherited: c.rows.Inherited, start: c.rows.Start(), last: c.rows.Start()}
+		start := c.rows.Start()
+		cursor = &Cursor{keys: c.shard.Keys(), inherited: c.rows.Inherited, horizon: horizon, start: start, last: start, offered: start}
 		return c.handle(ctx, tx, cursor)
 	}, c.options...)
 	if errors.Is(err, sqlfence.ErrCursorMoved) {
 		c.rows = nil
+		c.lookout.forget()
 		return false, nil // with a pause, because row-level security can make every update miss the row
 	}
-	if err != nil || !cursor.advanced() {
+	if err != nil {
 		return false, err
 	}
-	c.rows.Stored = cursor.last
-	c.shard.AddLoad(cursor.taken)
-	return true, nil
+	if cursor.advanced() {
+		c.rows.Stored = cursor.last
+		c.shard.AddLoad(cursor.taken)
+	}
+	beganToWait, err := c.lookout.noteBatch(cursor)
+	return cursor.advanced() || beganToWait, err
 }
 
 func (c *consumer[T]) handle(ctx context.Context, tx T, cursor *Cursor) error {
@@ -94,11 +115,24 @@ func (c *consumer[T]) handle(ctx context.Context, tx T, cursor *Cursor) error {
 	if err := cmp.Or(cursor.misuse, err); err != nil || !cursor.advanced() {
 		return err
 	}
-	return c.rows.Advance(ctx, adapted, cursor.last)
+	return c.rows.Advance(ctx, adapted, cursor.last, cursor.horizon)
 }
 
-// open claims the shard first, so that it reads the last commits of all earlier owners.
 func (c *consumer[T]) open(ctx context.Context) error {
+	shard := (*worker.Shard)(c.shard)
+	return c.onConnection(ctx, func(ctx context.Context, owner *sqlfence.Owner, conn *sql.Conn) (err error) {
+		// A group may start afresh at another kind of database, so the cluster compares only cursors of one kind.
+		listed := owner.Dialect.String() + "." + c.name
+		c.rows, err = owner.OpenCursor(ctx, conn, c.name, shard.CursorOrigin(listed))
+		if err == nil {
+			shard.NoteCursor(listed, c.rows.Origin)
+		}
+		return err
+	})
+}
+
+// onConnection claims the shard first, so that fn reads the last commits of all earlier owners.
+func (c *consumer[T]) onConnection(ctx context.Context, fn func(context.Context, *sqlfence.Owner, *sql.Conn) error) error {
 	call := newCall(c.pool.db, c.shard, c.options)
 	return call.run(ctx, func() error {
 		return call.retry(func() (err error) {
@@ -109,13 +143,7 @@ func (c *consumer[T]) open(ctx context.Context) error {
 			if err := call.link.connect(call.supervisor.waiting); err != nil {
 				return err
 			}
-			// A group may start afresh at another kind of database, so the cluster compares only cursors of one kind.
-			listed := call.link.dialect().String() + "." + c.name
-			c.rows, err = call.claim.owner.Load().OpenCursor(call.supervisor.waiting, call.link.conn, c.name, call.shard.CursorOrigin(listed))
-			if err == nil {
-				call.shard.NoteCursor(listed, c.rows.Origin)
-			}
-			return err
+			return fn(call.supervisor.waiting, call.claim.owner.Load(), call.link.conn)
 		})
 	})
 }

@@ -1,6 +1,7 @@
 package shardsql
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -11,14 +12,21 @@ import (
 var errCursorMisused = errors.New("SHARD_CURSOR_MISUSED")
 
 // Position is an event's place in the order of all shards' events: by Sequence, and then by ID. It must be unique, and above the zero
-// Position. Leave Sequence at 0 if ids become visible in order.
+// Position. Put the column of [Events] into ID, and leave Sequence at 0. If events are ordered by two columns, that column is the Sequence,
+// and must be above 0.
 type Position struct{ Sequence, ID int64 }
+
+// leading returns the value of the column of [Events].
+func (p Position) leading() int64 { return cmp.Or(p.Sequence, p.ID) }
 
 // Cursor is a shard's progress, for one transaction of [Consume]. It is not safe for concurrent use.
 type Cursor struct {
 	keys        shards.Keys
 	inherited   sqlfence.Positions
+	horizon     sqlfence.Horizon
 	start, last sqlfence.Position
+	offered     sqlfence.Position // the latest argument of Take
+	held        int64             // the first id above the horizon, or 0
 	taken       int
 	misuse      error
 	ended       bool
@@ -28,8 +36,8 @@ type Cursor struct {
 func (c *Cursor) After() Position { return Position(c.start) }
 
 // Take moves the cursor to an event, and reports whether the transaction must handle that event. After a merge, an earlier owner may
-// already have done so. Call it for each event, in order. hash is the number by which the query has selected the event for the shard;
-// a named shard ignores it.
+// already have done so. If a lower id can still commit, the cursor stays where it is, and a later transaction gets the event again.
+// Call it for each event, in order. hash is the number by which the query has selected the event for the shard; a named shard ignores it.
 //
 // An event that is out of order or belongs to another shard fails the transaction. Take panics once the function has returned.
 func (c *Cursor) Take(hash uint64, at Position) bool {
@@ -42,7 +50,14 @@ func (c *Cursor) Take(hash uint64, at Position) bool {
 	if c.misuse != nil {
 		return false
 	}
-	c.last = sqlfence.Position(at)
+	c.offered = sqlfence.Position(at)
+	if c.held == 0 && at.leading() > c.horizon.ID {
+		c.held = at.leading()
+	}
+	if c.held != 0 {
+		return false
+	}
+	c.last = c.offered
 	if c.inherited.Covers(hash, c.last) {
 		return false
 	}
@@ -51,9 +66,9 @@ func (c *Cursor) Take(hash uint64, at Position) bool {
 }
 
 func (c *Cursor) check(hash uint64, at sqlfence.Position) error {
-	if at.Compare(c.last) <= 0 {
+	if at.Compare(c.offered) <= 0 {
 		return fmt.Errorf("%w: position %v does not follow %v; select the events after Cursor.After, ordered by a unique position",
-			errCursorMisused, at, c.last)
+			errCursorMisused, at, c.offered)
 	}
 	if c.keys.Count > 0 && hash%uint64(c.keys.Count) != uint64(c.keys.Number) {
 		return fmt.Errorf("%w: hash %d does not belong to shard %v; give Take the number by which the query selects events",

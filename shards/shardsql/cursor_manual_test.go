@@ -86,7 +86,7 @@ func TestCursorQueryWithACounterAllowsNoLateCommitAndUsesItsIndex(t *testing.T) 
 			require.NoError(t, tx.Commit())
 		}
 		r.exec("INSERT INTO events (id, bucket) " + eventsOfOtherShards)
-		batch := cursorRecipe(t, "With a counter: a batch", "${buckets}", "5, 69, 133, 197", "${id}", "1")[0]
+		batch := cursorRecipe(t, "A batch", "${buckets}", "5, 69, 133, 197", "${id}", "1")[0]
 		require.Equal(t, [][]string{{"69", "2", "p"}}, r.cells(batch))
 		if r.isPostgres() {
 			r.exec("ANALYZE events")

@@ -23,14 +23,25 @@ import (
 var (
 	cursorTargets = []target{sqliteFile, postgres15, pooled, mysql8, mariadb}
 
-	// madeUp is the table for tests that invent their events.
+	// madeUp is the table for tests that invent their events. All of those are below its one id.
 	madeUp = shardsql.Events{Table: "made_up", Column: "id"}
+	// madeUpTables has a function for each database, which creates that table once.
+	madeUpTables sync.Map
 
 	errConsumed = errors.New("the test has ended the consumer")
 )
 
+func (r *rig) createMadeUp() {
+	create, _ := madeUpTables.LoadOrStore([2]any{r.t, r.file}, sync.OnceFunc(func() {
+		r.exec("CREATE TABLE IF NOT EXISTS made_up (id BIGINT)")
+		r.exec("INSERT INTO made_up VALUES (1000000)")
+	}))
+	create.(func())()
+}
+
 // consume runs until fn returns an error, which rolls its last transaction back.
 func (r *rig) consume(db *sql.DB, s *shards.Shard, fn func(*sql.Tx, *shardsql.Cursor) error, options ...shardsql.Option) error {
+	r.createMadeUp()
 	err := shardsql.Consume(r.t.Context(), db, s, "c", madeUp, func(_ context.Context, tx *sql.Tx, c *shardsql.Cursor) error { return fn(tx, c) }, options...)
 	if errors.Is(err, errConsumed) {
 		return nil
@@ -113,6 +124,7 @@ func TestCursorOnNativePgxFollowsADatabaseThatHasGoneBack(t *testing.T) {
 		require.NoError(t, err)
 		defer native.Close()
 		owned, _ := r.own("w", 1)
+		r.createMadeUp()
 		rewound := false
 		err = shardsql.Pgx(r.db, native.Begin).Consume(t.Context(), owned[0], "c", madeUp, func(ctx context.Context, tx pgx.Tx, c *shardsql.Cursor) error {
 			if c.After().ID == 20 && !rewound {
@@ -150,6 +162,9 @@ func TestCursorMisuseCommitsNothing(t *testing.T) {
 			require.Panics(t, func() { kept.Take(0, shardsql.Position{ID: 9}) })
 		}
 		require.ErrorContains(t, shardsql.Consume(t.Context(), r.db, owned[0], "", madeUp, nil), "SHARD_CURSOR_MISUSED")
+		require.ErrorContains(t, shardsql.Consume(t.Context(), r.db, owned[0], "d", shardsql.Events{}, nil), "SHARD_CURSOR_MISUSED")
+		require.Regexp(t, "SHARD_CURSOR_MISUSED.*already follows",
+			shardsql.Consume(t.Context(), r.db, owned[0], "c", shardsql.Events{Table: "writes", Column: "token"}, nil))
 	})
 }
 
@@ -159,7 +174,7 @@ func TestCursorAddsOnePlainReadToAnIdlePoll(t *testing.T) {
 		var polls atomic.Int32
 		var sent []string
 		db := r.intercepted(func(statement string, send func() error) error {
-			if polls.Load() > 0 && strings.Contains(statement, "weir_shard_cursor") {
+			if polls.Load() > 0 && (strings.Contains(statement, "weir_shard_cursor") || strings.Contains(statement, "made_up")) {
 				sent = append(sent, statement)
 			}
 			return send()

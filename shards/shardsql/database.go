@@ -25,6 +25,8 @@ type database struct {
 	writer semaphore
 	sweeps sync.Map    // from groupID to *sweep
 	warned atomic.Bool // of missing functions
+
+	horizons sync.Map // from sqlfence.Events to *sqlfence.Horizons
 }
 
 // databases maps a weak.Pointer[sql.DB] to its *database.

@@ -111,6 +111,7 @@ class Store:
         self.file = directory / "db"
         self.group = uuid.uuid4().hex
         self.table = f"t{self.group}"
+        self._has_events = False
         self.db = weir.sql.Database(self.connect)
         self.plain(f"CREATE TABLE {self.table} (v INTEGER PRIMARY KEY)")
 
@@ -138,7 +139,10 @@ class Store:
     def made_up_events(self):
         """Returns the arguments of `consume` for a test that invents its events. All are below the table's one id."""
         table = f"e{self.group}"
-        self.plain(f"CREATE TABLE IF NOT EXISTS {table} AS SELECT 1000000 AS id")
+        if not self._has_events:
+            self.plain(f"CREATE TABLE {table} (id BIGINT)")
+            self.plain(f"INSERT INTO {table} VALUES (1000000)")
+            self._has_events = True
         return {"table": table, "column": "id"}
 
     def insert(self, value):

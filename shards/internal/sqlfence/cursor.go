@@ -61,15 +61,21 @@ func (c *Cursor) Verify(ctx context.Context, tx Tx) error {
 	return c.expectRows(ctx, tx, 1, c.owner.expand(cursorRead+cursorUnchanged, c.ownValues()))
 }
 
-// Advance writes a higher position, unless a concurrent transaction has done so first. The caller updates Stored after the commit.
-func (c *Cursor) Advance(ctx context.Context, tx Tx, to Position) error {
+// Advance writes a higher position, unless a concurrent transaction has done so first, or the horizon is that of another server. The
+// caller updates Stored after the commit.
+func (c *Cursor) Advance(ctx context.Context, tx Tx, to Position, within Horizon) error {
 	if err := c.verifyInherited(ctx, tx); err != nil {
 		return err
 	}
 	more := c.ownValues()
 	more["new_sequence"] = strconv.FormatInt(to.Sequence, 10)
 	more["new_id"] = strconv.FormatInt(to.ID, 10)
-	rows, err := tx.Exec(ctx, c.owner.expand(cursorAdvance+cursorUnchanged, more))
+	statement := cursorAdvance + cursorUnchanged
+	if within.server != 0 {
+		statement += eventsSameServer
+		more["server"], more["started"] = eventsServer, strconv.FormatInt(within.server, 10)
+	}
+	rows, err := tx.Exec(ctx, c.owner.expand(statement, more))
 	return unmoved(rows == 1, err)
 }
 

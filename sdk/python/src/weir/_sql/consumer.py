@@ -12,6 +12,7 @@ from weir._sql import cursor_statements as sql
 from weir._sql.cursor import Cursor, misused
 from weir._sql.dialects import DDLForbidden, Link, MySQL, PostgreSQL, unreadable
 from weir._sql.failures import Failure, classify, is_missing_table
+from weir._sql.horizon import Horizon
 from weir._sql.positions import Inherited, Position
 
 # Limits the rows that one statement names.
@@ -31,11 +32,9 @@ class Unreadable(Exception):
 
 
 class Consumer:
-    def __init__(self, name: str, table: str, column: str) -> None:
+    def __init__(self, name: str) -> None:
         if not re.fullmatch(r"[A-Za-z0-9_.-]{1,64}", name):
             raise misused(f"{name!r} cannot name a cursor; use 1 to 64 letters, digits, dots, hyphens or underscores")
-        if not table or not column:
-            raise misused('name the table of events and its column of ids, as in table="events", column="id"')
         self._name = name
         # These rows have no writer while the owner can commit, because its claim has fenced them.
         self._inherited: Inherited | None = None
@@ -58,30 +57,33 @@ class Consumer:
         else:
             self._creation = "its creation has succeeded"
 
-    def handle(self, link: Link, function: Callable[[Cursor], object]) -> int | None:
-        """Runs in a fenced transaction. Returns the number of events taken, or None if the shard is idle."""
-        stored = self._read_own(link)
-        if stored is None or stored != self._expected:
+    def handle(self, link: Link, horizon: Horizon, function: Callable[[Cursor], object]) -> Cursor | None:
+        """Runs in a fenced transaction. Returns None if that has only inserted one of the cursor's rows."""
+        stored, expected = self._read_own(link), self._expected
+        if stored is None or stored != expected:
             self._inherited = None  # a restore may have changed the other rows too
         self._expected = stored
+        if expected and (stored is None or stored < expected):
+            raise Moved  # the horizon may be from before that restore
         if not self._inherited and not self._has_origin(link):
-            return 0  # the origin commits before the cluster learns of it
+            return None  # the origin commits before the cluster learns of it
         if stored is None:
             self._insert(link, self._own(link))
-            return 0  # the row commits first, because the function could roll it back with SQLAlchemy
+            return None  # the row commits first, because the function could roll it back with SQLAlchemy
         self._inherited = self._inherited or self._inherit(link)
-        cursor = Cursor(link.shard.keys, self._inherited, stored)
+        cursor = Cursor(link.shard.keys, self._inherited, stored, horizon.id)
         function(cursor)
         cursor._end()
         last = cursor._last
-        if last == cursor.after:
-            return None
+        if not cursor._has_advanced:
+            return cursor
         self._verify_inherited(link, self._inherited, stored)
         self._expected = last
         positions = {"sequence": stored.sequence, "id": stored.id, "new_sequence": last.sequence, "new_id": last.id}
-        if not link.execute(sql.ADVANCE + sql.UNCHANGED, **self._own(link), **positions):
+        statement = sql.ADVANCE + sql.UNCHANGED + (sql.SAME_SERVER if horizon.server else "")
+        if not link.execute(statement, **self._own(link), **positions, server=sql.SERVER, started=horizon.server):
             raise Moved
-        return cursor._taken
+        return cursor
 
     def _verify_inherited(self, link: Link, inherited: Inherited, stored: Position) -> None:
         """Checks the rows that have let the transaction skip events. Once the own row has passed them, there are none.

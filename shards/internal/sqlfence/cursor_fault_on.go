@@ -1,0 +1,5 @@
+//go:build weirfault
+
+package sqlfence
+
+const waitsForWriters = false
