@@ -601,8 +601,18 @@ var catalog = []section{
 		},
 		{
 			"SHARD_CURSOR_MISUSED",
-			"A cursor was given an invalid name, an event out of order or another shard's event, or was used after its transaction.",
+			"A cursor was given an invalid name, or an event that is out of order or not of its shard or table, or was used after its transaction.",
 			"Correct the function or its [query](shards/cursors.md#query-the-events).",
+		},
+		{
+			"SHARD_CURSOR_UNSAFE",
+			"Weir cannot tell when the ids of a cursor's table are settled, so the cursor could skip events.",
+			"Follow the message, or take the ids from a [counter](shards/cursors.md#ids-from-a-counter).",
+		},
+		{
+			"SHARD_CURSOR_BLOCKED",
+			"An open transaction may still commit a lower id, and has held a cursor back for more than 5 s.",
+			"End the transaction that the message names, or [shorten it](shards/cursors.md#serial-ids-on-postgresql).",
 		},
 		{
 			"SHARD_CLAIMED_BY_OTHER",

@@ -38,6 +38,14 @@ func TestReferenceOfTroubleshootingWithPostgreSQL(t *testing.T) {
 				CREATE CONSTRAINT TRIGGER at_commit AFTER INSERT ON orders INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION disconnect()`)
 			s.work("w1", polling(db, "INSERT INTO orders VALUES (1)"))
 		},
+		"SHARD_CURSOR_BLOCKED": func(s *stage, db *sql.DB) {
+			importer, err := s.withEvents(db, "bigserial").BeginTx(s.t.Context(), nil)
+			require.NoError(s.t, err)
+			_, err = importer.Exec("SET LOCAL application_name = importer; INSERT INTO events DEFAULT VALUES")
+			require.NoError(s.t, err)
+			s.exec(db, "INSERT INTO events DEFAULT VALUES")
+			s.work("w1", consuming(db, 2))
+		},
 		"SHARD_CLAIM_BLOCKED": func(s *stage, db *sql.DB) {
 			s.work("w1", polling(db))
 			require.Eventually(s.t, func() bool { return db.QueryRow("SELECT 1 FROM weir_shard_fence").Scan(new(int)) == nil }, time.Minute, time.Second/10)

@@ -174,6 +174,12 @@ func polling(db *sql.DB, statements ...string) shards.Handler {
 	})
 }
 
+// withEvents creates the table that consuming names.
+func (s *stage) withEvents(db *sql.DB, idType string) *sql.DB {
+	s.exec(db, "CREATE TABLE events (id "+idType+" PRIMARY KEY)")
+	return db
+}
+
 // consuming takes the events with the given ids in each transaction of shard 2.
 func consuming(db *sql.DB, ids ...int64) shards.Handler {
 	return inShard2(func(ctx context.Context, s *shards.Shard) error {
@@ -358,16 +364,17 @@ var problemIncidents = map[string]func(*stage){
 	},
 	"SHARD_CURSOR_LOST": func(s *stage) {
 		db := s.sqlite()
-		s.work("w1", consuming(db))
+		s.work("w1", consuming(s.withEvents(db, "BIGINT")))
 		time.Sleep(5 * time.Second)
 		s.exec(db, "DELETE FROM weir_shard_cursor")
 	},
-	"SHARD_CURSOR_MISUSED": func(s *stage) { s.work("w1", consuming(s.sqlite(), 8, 7)) },
+	"SHARD_CURSOR_MISUSED": func(s *stage) { s.work("w1", consuming(s.withEvents(s.sqlite(), "BIGINT"), 8, 7)) },
+	"SHARD_CURSOR_UNSAFE":  func(s *stage) { s.work("w1", consuming(s.withEvents(s.sqlite(), "INTEGER"))) },
 }
 
 // postgresIncidents are staged in real time, by a test with the tag full. pythonIncidents are not checked here.
 var (
-	postgresIncidents = []string{"SHARD_CLAIM_BLOCKED", "SHARD_COMMIT_UNKNOWN", "SHARD_TX_ENDED", "SHARD_TX_IDLE", "SHARD_TX_ROLLED_BACK"}
+	postgresIncidents = []string{"SHARD_CLAIM_BLOCKED", "SHARD_COMMIT_UNKNOWN", "SHARD_CURSOR_BLOCKED", "SHARD_TX_ENDED", "SHARD_TX_IDLE", "SHARD_TX_ROLLED_BACK"}
 	pythonIncidents   = []string{"SHARD_ERRORS_CAUGHT"}
 )
 
