@@ -71,9 +71,14 @@ func (tracer) TraceQueryStart(ctx context.Context, conn *pgx.Conn, query pgx.Tra
 		role.Wrapped.Store(true)
 	case sqlfence.Begin: // libraries use that context for other statements too
 		if conn.PgConn().TxStatus() == 'I' && strings.HasPrefix(query.SQL, "begin") && !strings.Contains(query.SQL, ";") {
+			w.attach(sqlfence.LineOf(ctx))
+			if w.cachesStatements(conn) {
+				_, _ = conn.Prepare(ctx, query.SQL, query.SQL) // pgx then uses it for that text, and sends the text after a failure
+			}
 			w.next = postpone
 		}
 	case *sqlfence.Watch:
+		w.attach(sqlfence.LineOf(ctx))
 		w.watch = role
 		role.Open.Store(true)
 		if role.ReadOnly {
@@ -82,11 +87,41 @@ func (tracer) TraceQueryStart(ctx context.Context, conn *pgx.Conn, query pgx.Tra
 			w.next = postpone
 		}
 	}
+	if w.next != send && ctx.Done() != nil { // the statement will not wait for the server, and pgx's watch of a context is costly
+		return context.WithoutCancel(ctx)
+	}
 	return ctx
 }
 
 func (tracer) TraceQueryEnd(_ context.Context, conn *pgx.Conn, _ pgx.TraceQueryEndData) {
-	if w := wireOf(conn.PgConn()); w != nil {
-		w.next = send
+	w := wireOf(conn.PgConn())
+	if w == nil {
+		return
 	}
+	w.next = send
+	if conn.PgConn().TxStatus() == 'I' {
+		w.attach(nil)
+	}
+}
+
+// attach lets a call close the connection until its transaction has ended.
+func (w *wire) attach(line *sqlfence.Line) {
+	if w.line == line {
+		return
+	}
+	if w.line != nil {
+		w.line.Attach(nil)
+	}
+	w.line = line
+	if line != nil {
+		line.Attach(w.Conn)
+	}
+}
+
+// cachesStatements reports whether the application lets pgx prepare statements, which some poolers do not support.
+func (w *wire) cachesStatements(conn *pgx.Conn) bool {
+	if w.mode == 0 { // Config makes a deep copy
+		w.mode = conn.Config().DefaultQueryExecMode
+	}
+	return w.mode == pgx.QueryExecModeCacheStatement
 }

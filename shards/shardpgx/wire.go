@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weir-project/weir/shards/internal/sqlfence"
@@ -32,6 +33,8 @@ type wire struct {
 
 	next  treatment
 	watch *sqlfence.Watch // of the current transaction, if that is fenced
+	line  *sqlfence.Line  // of the same
+	mode  pgx.QueryExecMode
 
 	postponed []byte // messages of the extended protocol, without a Sync
 	count     int    // the statements among them

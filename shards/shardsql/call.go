@@ -23,7 +23,7 @@ type transaction struct {
 
 type beginFunc func(context.Context, *sql.Conn) (transaction, error)
 
-// call runs the attempts of one transaction, on the goroutine that its supervisor starts.
+// call runs the attempts of one transaction, under its supervisor.
 type call struct {
 	settings
 
@@ -68,7 +68,8 @@ func elapsedAt(shard *worker.Shard, t time.Time) time.Duration {
 }
 
 func (c *call) run(ctx context.Context, work func() error) error {
-	c.supervisor = newSupervisor(ctx, c.shard)
+	owner := c.claim.owner.Load()
+	c.supervisor = newSupervisor(ctx, c.shard, owner != nil && owner.Dialect == sqlfence.PostgreSQL)
 	defer c.shard.ClearStall(c.supervisor) // only after the outage has taken over, so that the stall has no gap
 	began, futile := c.supervisor.since, ctx.Err() != nil
 	progress := c.shard.ReportedProgress()
@@ -111,7 +112,10 @@ func (c *call) prepare() error {
 	if refusal, ok := c.supervisor.waiting.Value(worker.RefusalKey{}).(error); ok {
 		return refusal
 	}
-	if err := c.shard.Check(); err != nil || c.claim.owner.Load() != nil {
+	if c.claim.owner.Load() != nil { // the lease is checked before the function, and each check takes two system calls
+		return nil
+	}
+	if err := c.shard.Check(); err != nil {
 		return err
 	}
 	return loseIfRejected(c.shard, c.claim.complete(c.supervisor.waiting, &c.link))
@@ -130,13 +134,8 @@ func (c *call) attempt(onConn bool, begin beginFunc) (err error) {
 	if err := acquire(c.supervisor.waiting); err != nil {
 		return err
 	}
-	ctx := c.supervisor.cleanup
-	if !onConn { // the application's begin may fail with a transaction open, whose connection the next attempt needs
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithCancel(ctx)
-		defer cancel()
-	}
-	t, err := c.supervisor.begin(c.claim.owner.Load().Beginning(ctx), begin, c.link.conn)
+	defer c.supervisor.endTransaction()
+	t, err := c.supervisor.begin(c.claim.owner.Load(), begin, c.link.conn)
 	if err != nil {
 		return err
 	}
@@ -174,7 +173,7 @@ func (c *call) guarded(guard sqlfence.Guard, t transaction) error {
 	committing := false
 	defer func() { // also if the function panics
 		if !committing {
-			err := guard.Rollback(c.supervisor.cleanup)
+			err := guard.Rollback(&c.supervisor.endless)
 			c.last.lostConnection = err != nil && !errors.Is(err, sql.ErrTxDone)
 		}
 	}()
@@ -188,17 +187,18 @@ func (c *call) guarded(guard sqlfence.Guard, t transaction) error {
 	if err != nil {
 		return err
 	}
-	if err := guard.Verify(c.supervisor.cleanup); err != nil {
+	if err := guard.Verify(&c.supervisor.endless); err != nil {
 		return err
 	}
-	return c.supervisor.commit(func(ctx context.Context) error {
-		committing = true
-		if err := guard.Commit(ctx); err != nil {
-			return err
-		}
-		c.claim.outage.end()
-		c.claim.rollbacks.end()
-		c.shard.NoteProgress()
-		return nil
-	})
+	if err := c.supervisor.beginCommit(); err != nil {
+		return err
+	}
+	committing = true
+	if err := guard.Commit(&c.supervisor.endless); err != nil {
+		return err
+	}
+	c.claim.outage.end()
+	c.claim.rollbacks.end()
+	c.shard.NoteProgress()
+	return nil
 }

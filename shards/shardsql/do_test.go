@@ -11,6 +11,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -95,6 +96,59 @@ func TestIdleFunctionIsToldOfTheTimeout(t *testing.T) {
 			return insert(tx, owned[0])
 		}, shardsql.IdleTimeout(time.Second))
 		require.ErrorContains(t, err, "SHARD_TX_IDLE")
+	})
+}
+
+// On PostgreSQL, the call runs on the caller's goroutine, and returns because its connection is closed.
+func TestCallReturnsWhileTheServerDoesNotRespond(t *testing.T) {
+	each(t, []target{postgres15}, func(t *testing.T, r *rig) {
+		requests := []string{"INSERT INTO writes", "commit", "rollback"}
+		owned, _ := r.own("w", len(requests))
+		for i, request := range requests {
+			var claimed atomic.Bool
+			frozen, thaw := context.WithCancel(t.Context())
+			db := r.pausable(func(sent string) {
+				if claimed.Load() && strings.Contains(sent, request) {
+					_ = (*worker.Shard)(owned[i]).Lose("LEASE_LAPSED", "by the test")
+					<-frozen.Done()
+				}
+			})
+			require.NoError(t, shardsql.Tx(t.Context(), db, owned[i], func(*sql.Tx) error { return nil }))
+			claimed.Store(true)
+			err := shardsql.Tx(t.Context(), db, owned[i], func(tx *sql.Tx) error {
+				if request == "rollback" {
+					_, err := tx.Exec("SELECT 1")
+					return errors.Join(err, assert.AnError)
+				}
+				return insert(tx, owned[i])
+			})
+			require.Eventually(t, func() bool { return db.Stats().InUse == 0 }, time.Minute, time.Millisecond)
+			thaw()
+			if request == "commit" {
+				require.ErrorIs(t, err, shardsql.ErrCommitUnknown)
+			} else {
+				require.ErrorIs(t, err, shards.ErrNotOwner)
+				require.Zero(t, r.number(fmt.Sprint("SELECT count(*) FROM writes WHERE token = ", owned[i].Token())), request)
+			}
+		}
+	})
+}
+
+// The next user of a connection must not lose it because an earlier call has run out of time.
+func TestAnOverdueCallClosesNoConnectionThatItHasReturned(t *testing.T) {
+	each(t, []target{postgres15}, func(t *testing.T, r *rig) {
+		owned, _ := r.own("w", 1)
+		db := r.pool(1)
+		require.NoError(t, r.write(db, owned[0]))
+		var line *sqlfence.Line
+		var before, after int
+		require.NoError(t, shardsql.Do(t.Context(), db, owned[0], func(ctx context.Context, tx *sql.Tx) error {
+			line = sqlfence.LineOf(ctx)
+			return tx.QueryRowContext(ctx, "SELECT pg_backend_pid()").Scan(&before)
+		}))
+		line.Cut()
+		require.NoError(t, db.QueryRow("SELECT pg_backend_pid()").Scan(&after))
+		require.Equal(t, before, after)
 	})
 }
 

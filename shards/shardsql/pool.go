@@ -78,7 +78,7 @@ func (p *Pool[T]) Commit(ctx context.Context, s *shards.Shard, tx T, fn func(con
 			err = fmt.Errorf("%w: the shard is not claimed; call Claim before you begin the transaction", sqlfence.ErrUnavailable)
 		}
 		if err != nil {
-			_ = t.Rollback(c.supervisor.cleanup)
+			_ = t.Rollback(c.supervisor.lasting)
 			return err
 		}
 		defer c.link.release()

@@ -16,160 +16,192 @@ import (
 	"github.com/weir-project/weir/shards/internal/worker"
 )
 
-const (
-	// failingAfter is how long a shard's transactions may fail before the group's health says so.
-	failingAfter = 2 * time.Second
-	// stallAfter is the same for a call that waits for the database.
-	stallAfter = 3 * time.Second
-	// slowFunction is the same for the application's function, which may be waiting for a database that has stopped responding.
-	slowFunction = 30 * time.Second
-)
+// A call has to return within the stop grace even if the database does not respond, or its handler would count as hung. Contexts do not
+// ensure that: a commit takes none, and the application may send a statement without one.
+//
+// A supervisor therefore ends an overdue call from outside, in callbacks that cost nothing while the call is on time. On PostgreSQL it
+// closes the connection, so the work can run on the caller's goroutine. The other drivers offer no way to do that. There the work has a
+// goroutine of its own, which the caller abandons.
+//
+// Both are safe. Once the time is up, the work can no longer call the function or begin a commit, and the next claim shuts out a commit
+// that is under way. A function that hangs in the application's own code is never abandoned.
 
 var (
 	errDatabaseWait = errors.New("SHARD_DATABASE_WAIT")
 	errNoTimeLeft   = errors.New("SHARD_STOPPING: the shard has no time left for a transaction; leave the work to its next owner")
 )
 
-// supervisor watches a call's work from the caller's goroutine. It reports long waits, and returns in time even if the driver blocks,
-// as drivers can in a commit or rollback, which take no context. Abandoning the work is safe: it can no longer call the function or
-// begin a commit, and the next claim shuts out a commit that is under way.
+// supervisor limits the time of one call. waits.go has its reports.
 //
 //nolint:containedctx // it lives for one call, and these contexts are what it manages
 type supervisor struct {
-	shard *worker.Shard
-	limit context.Context // the shard's, for a call that has begun when this one has
-	// The contexts end in this order. waiting ends with the caller's, and covers everything before the function. lasting is the
-	// function's, and no commit begins after it. cleanup covers a transaction from its begin to its end, and ends when the call returns.
-	// None derives from another, and run ends them, because each link between contexts would cost every call several allocations.
-	waiting, lasting, cleanup          context.Context
-	endWaiting, endLasting, endCleanup context.CancelFunc
+	shard  *worker.Shard
+	caller context.Context
+	// inline means that the work runs on the caller's goroutine.
+	inline bool
+	// waiting ends with the caller's context, and covers everything before the function. lasting is the function's. It ends later, and no
+	// commit begins after it. endless has only the values, because drivers watch a context that can end anew for each statement.
+	waiting, lasting       context.Context
+	endWaiting, endLasting context.CancelFunc
+	endless, limited       callContext
 
-	done     chan func() error // see perform
+	line     sqlfence.Line
 	function sync.WaitGroup    // the application's, while it runs
+	results  chan func() error // nil if inline; see runDetached
 
-	mu         sync.Mutex
-	since      time.Time // when the current wait began
-	retried    error     // the error of the previous attempt
-	beginning  bool
+	mu        sync.Mutex
+	since     time.Time // when the current wait began
+	retried   error     // the error of the previous attempt
+	beginning bool
+	// endAttempt ends the context with which the current transaction has begun, if that context can end.
+	endAttempt context.CancelFunc
 	running    sqlfence.Tx // the transaction whose function is running
 	committing bool
+	// overdue is the error of a call whose time ran out while it waited for the database.
+	overdue error
+	// finish calls those of these that are set.
+	stopReport, stopGrace func() bool
+	stopWait              context.CancelFunc
+	ended                 bool
 }
 
-func newSupervisor(ctx context.Context, shard *worker.Shard) *supervisor {
-	s := &supervisor{shard: shard, limit: shard.Lasting(), since: clock.Wall(), done: make(chan func() error, 1)}
-	values := context.WithoutCancel(ctx)
-	s.waiting, s.endWaiting = context.WithCancel(ctx)
-	s.lasting, s.endLasting = withDeadlineOf(values, ctx)
-	s.cleanup, s.endCleanup = context.WithCancel(values)
+// callContext has the values of the caller's context, the call's line, and the end of another context.
+//
+//nolint:containedctx // it is a context itself
+type callContext struct {
+	context.Context
+
+	values context.Context
+	line   *sqlfence.Line
+}
+
+func (c *callContext) Value(key any) any {
+	if key == (sqlfence.LineKey{}) {
+		return c.line
+	}
+	if value := c.values.Value(key); value != nil {
+		return value
+	}
+	return c.Context.Value(key) // package context finds a parent this way, and would otherwise watch it with a goroutine
+}
+
+func newSupervisor(ctx context.Context, shard *worker.Shard, inline bool) *supervisor {
+	s := &supervisor{shard: shard, caller: ctx, inline: inline, since: clock.Wall()}
+	s.endless = callContext{Context: context.Background(), values: context.WithoutCancel(ctx), line: &s.line}
+	s.limited = s.endless
+	s.limited.Context = shard.Lasting() // the caller's context need not derive from the handler's
+	if deadline, ok := ctx.Deadline(); ok {
+		s.lasting, s.endLasting = context.WithDeadline(&s.limited, deadline) //nolint:gosec // finish calls it
+	} else {
+		s.lasting, s.endLasting = context.WithCancel(&s.limited) //nolint:gosec // the same
+	}
+	s.waiting, s.endWaiting = s.lasting, s.endLasting
+	if ctx.Done() != nil {
+		s.waiting, s.endWaiting = context.WithCancel(s.lasting) //nolint:gosec // it ends with lasting
+	}
 	return s
 }
 
-func withDeadlineOf(parent, other context.Context) (context.Context, context.CancelFunc) {
-	if deadline, ok := other.Deadline(); ok {
-		return context.WithDeadline(parent, deadline)
-	}
-	return context.WithCancel(parent)
-}
-
 func (s *supervisor) run(on *runners, work func() error) error {
-	defer s.endCleanup()
-	defer s.endLasting()
-	defer s.endWaiting()
+	defer s.finish()
 	// Under overload, many calls queue behind a lock of the application. Winding down each in turn would outlast the stop grace.
-	if err := s.limit.Err(); err != nil {
+	if err := s.limited.Err(); err != nil {
 		return fmt.Errorf("%w: %w", errNoTimeLeft, err)
 	}
-	ticker := s.shard.Worker().Timers.NewTicker(time.Second)
-	defer ticker.Stop()
-	on.start(func() { s.perform(work) })
-	if result := s.await(s.waiting, ticker, nil); result != nil {
-		return result()
+	if !s.inline {
+		s.results = make(chan func() error, 2)
 	}
-	s.stopWaiting()
-	grace := s.shard.Worker().Timers.NewTimer(s.shard.Worker().StopGrace / 2)
-	defer grace.Stop()
-	if result := s.await(s.lasting, ticker, grace.C()); result != nil {
-		return result()
+	s.reportLater()
+	defer context.AfterFunc(s.lasting, s.windDown)()
+	if s.caller.Err() != nil {
+		s.beginGrace()
+	} else if s.caller.Done() != nil {
+		defer context.AfterFunc(s.caller, s.beginGrace)()
 	}
-	s.endLasting()
-	return s.windDown()
+	if !s.inline {
+		return s.runDetached(on, work)
+	}
+	err := s.recovering(work)
+	if _, panicked := err.(*panicError); err == nil || panicked { //nolint:errorlint // recovering returns it unwrapped
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return cmp.Or(s.overdue, err)
 }
 
-// await returns the work's result, or nil if ctx, the shard or the timeout ends first.
-func (s *supervisor) await(ctx context.Context, reports clock.Ticker, timeout <-chan time.Time) func() error {
-	for {
-		select {
-		case result := <-s.done:
-			return result
-		case <-reports.C():
-			s.report()
-		case <-ctx.Done():
-			return nil
-		case <-s.limit.Done(): // the caller's context need not derive from the handler's
-			return nil
-		case <-timeout:
+// runDetached returns the first result, which is that of the work or of windDown. It calls runtime.Goexit if the work has.
+func (s *supervisor) runDetached(on *runners, work func() error) error {
+	on.start(func() {
+		result := func() error {
+			runtime.Goexit()
 			return nil
 		}
-	}
+		defer func() { s.results <- result }()
+		err := s.recovering(work)
+		result = func() error { return err }
+	})
+	return (<-s.results)()
 }
 
-// panicError carries a panic to the caller's goroutine. It counts as a failure before it continues there, since the handler may recover.
+// panicError carries a panic to the caller. It counts as a failure before it continues there, since the handler may recover.
 type panicError struct{ value any }
 
 func (p *panicError) Error() string { return fmt.Sprint("panic: ", p.value) }
 
-// perform runs work, and sends a function that returns its result, or calls runtime.Goexit if work has.
-func (s *supervisor) perform(work func() error) {
-	result := func() error {
-		runtime.Goexit()
-		return nil
-	}
+func (s *supervisor) recovering(work func() error) (err error) {
 	defer func() {
 		if value := recover(); value != nil {
 			s.shard.Log().Error("a transaction's function panicked", "shard", s.shard.Work().Shard, "panic", value, "stack", string(debug.Stack()))
-			result = func() error { return &panicError{value} }
+			err = &panicError{value}
 		}
-		s.done <- result
 	}()
-	err := work()
-	result = func() error { return err }
+	return work()
 }
 
-// stopWaiting also cancels a begin that is under way. No attempt follows that one, so cleanup is not needed any longer.
-func (s *supervisor) stopWaiting() {
+func (s *supervisor) finish() {
+	s.endLasting()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.ended = true
+	for _, stop := range []func() bool{s.stopReport, s.stopGrace} {
+		if stop != nil {
+			stop()
+		}
+	}
+	for _, cancel := range []context.CancelFunc{s.endAttempt, s.stopWait} {
+		if cancel != nil {
+			cancel()
+		}
+	}
+}
+
+// beginGrace follows the end of the caller's context. A function that is running gets half of the stop grace to commit.
+func (s *supervisor) beginGrace() {
+	if _, bounded := s.caller.Deadline(); bounded && errors.Is(s.caller.Err(), context.DeadlineExceeded) {
+		return // lasting has the same deadline, and should end with that error
+	}
 	s.endWaiting()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.beginning {
-		s.endCleanup()
+	s.cancelBegin()
+	if !s.ended {
+		s.stopGrace = clock.AfterFunc(s.shard.Worker().StopGrace/2, s.endLasting)
 	}
 }
 
-// begin takes a context that ends with cleanup. waiting would not do, because database/sql keeps the context of a begin, and rolls back
-// as soon as that ends.
-func (s *supervisor) begin(ctx context.Context, begin beginFunc, conn *sql.Conn) (transaction, error) {
-	s.setBeginning(true)
-	defer s.setBeginning(false)
-	if err := s.waiting.Err(); err != nil { // stopWaiting may have run already
-		return transaction{}, err
+// cancelBegin requires the lock. No attempt follows a begin that it cancels.
+func (s *supervisor) cancelBegin() {
+	if s.beginning && s.endAttempt != nil {
+		s.endAttempt()
 	}
-	t, err := begin(ctx, conn)
-	if err != nil {
-		return t, cmp.Or(s.waiting.Err(), fmt.Errorf("begin: %w", err))
-	}
-	return t, nil
 }
 
-func (s *supervisor) setBeginning(beginning bool) {
+// windDown follows the end of lasting, and gives the work a last moment to end. A rollback that returns shows that the function is not
+// blocked in the driver. Such a function is awaited, because its side effects would otherwise overlap with the successor's.
+func (s *supervisor) windDown() {
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.beginning = beginning
-}
-
-// windDown gives the work a last moment to end. It does not abandon a function that hangs in the application's own code, whose side
-// effects would then overlap with the successor's. A rollback that returns shows that the function is not blocked in the driver.
-func (s *supervisor) windDown() error {
-	s.mu.Lock()
+	s.cancelBegin()
 	running, committing := s.running, s.committing
 	s.mu.Unlock()
 	interrupted := make(chan struct{})
@@ -179,32 +211,77 @@ func (s *supervisor) windDown() error {
 			close(interrupted)
 		}()
 	}
-	if result := s.awaitBriefly(); result != nil {
-		return result()
+	if s.endsSoon() {
+		return
 	}
 	select {
 	case <-interrupted:
+		if s.inline { // native pgx cannot be interrupted, so the function may be waiting for the database after all
+			s.line.Cut()
+			return
+		}
 		s.function.Wait()
-		if result := s.awaitBriefly(); result != nil {
-			return result()
+		if s.endsSoon() {
+			return
 		}
 	default:
 	}
 	err := fmt.Errorf("%w: the database has not responded in time; check it and the network: %w", errDatabaseWait, s.lasting.Err())
 	if committing {
-		return sqlfence.CommitUnknown(err)
+		err = sqlfence.CommitUnknown(err)
 	}
-	return err
+	s.mu.Lock()
+	s.overdue = err
+	s.mu.Unlock()
+	s.line.Cut()
+	if !s.inline {
+		s.results <- func() error { return err }
+	}
 }
 
-func (s *supervisor) awaitBriefly() func() error {
-	timer := s.shard.Worker().Timers.NewTimer(min(s.shard.Worker().StopGrace/12, time.Second)) // twice this fits after Shard.Lasting
-	defer timer.Stop()
-	select {
-	case result := <-s.done:
-		return result
-	case <-timer.C():
-		return nil
+// endsSoon waits for a moment, of which two fit after Shard.Lasting, and reports whether the call has returned.
+func (s *supervisor) endsSoon() bool {
+	waiting, stop := context.WithCancel(context.Background())
+	defer stop()
+	s.mu.Lock()
+	ended := s.ended
+	s.stopWait = stop
+	s.mu.Unlock()
+	return ended || clock.Sleep(waiting, s.shard.Worker().Timers, min(s.shard.Worker().StopGrace/12, time.Second)) != nil
+}
+
+// begin begins a transaction. Its context must outlast waiting, because database/sql rolls back as soon as that context ends. It can end
+// only if a blocked driver could not be stopped otherwise, or if the application's own function may wait for its pool.
+func (s *supervisor) begin(owner *sqlfence.Owner, begin beginFunc, conn *sql.Conn) (transaction, error) {
+	var ctx context.Context = &s.endless
+	s.mu.Lock()
+	s.beginning = true
+	if !s.inline || conn == nil {
+		ctx, s.endAttempt = context.WithCancel(ctx) //nolint:gosec // endTransaction calls it
+	}
+	s.mu.Unlock()
+	defer func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.beginning = false
+	}()
+	if err := s.waiting.Err(); err != nil { // cancelBegin may have run already
+		return transaction{}, err
+	}
+	t, err := begin(owner.Beginning(ctx), conn)
+	if err != nil {
+		return t, cmp.Or(s.waiting.Err(), fmt.Errorf("begin: %w", err))
+	}
+	return t, nil
+}
+
+// endTransaction ends the context of begin. The application's begin may have failed with a transaction open, whose connection the next
+// attempt needs.
+func (s *supervisor) endTransaction() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.endAttempt != nil {
+		s.endAttempt()
 	}
 }
 
@@ -212,7 +289,7 @@ func (s *supervisor) awaitBriefly() func() error {
 func (s *supervisor) enter(ctx context.Context, record func()) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := cmp.Or(s.shard.Check(), ctx.Err(), s.lasting.Err()); err != nil {
+	if err := cmp.Or(s.shard.Check(), s.lasting.Err(), ctx.Err()); err != nil {
 		return err
 	}
 	record()
@@ -222,7 +299,7 @@ func (s *supervisor) enter(ctx context.Context, record func()) error {
 func (s *supervisor) callFunction(t transaction) error {
 	s.function.Add(1)
 	defer s.function.Done()
-	if err := s.enter(s.waiting, func() { s.running = t.Tx }); err != nil {
+	if err := s.enter(s.caller, func() { s.running = t.Tx }); err != nil {
 		return err
 	}
 	defer func() {
@@ -240,38 +317,13 @@ func (s *supervisor) callFunction(t transaction) error {
 	return err
 }
 
-func (s *supervisor) commit(commit func(context.Context) error) error {
-	if err := s.enter(s.lasting, func() { s.committing = true }); err != nil {
-		return err
-	}
-	return commit(s.cleanup)
+// beginCommit returns an error if it is too late for a commit.
+func (s *supervisor) beginCommit() error {
+	return s.enter(s.lasting, func() { s.committing = true })
 }
 
 func (s *supervisor) retrying(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.retried, s.committing = err, false
-}
-
-// report lets a function run until its deadline if it has one, because the application has then said how long it may take.
-func (s *supervisor) report() {
-	s.mu.Lock()
-	since, retried, running, committing := s.since, s.retried, s.running != nil, s.committing
-	s.mu.Unlock()
-	detail := "it waits for a connection or for the shard's fence row; check the database, the size of the pool, and whether idle " +
-		"transactions of a paused worker fill a pooler"
-	waited := clock.Wall().Sub(since)
-	_, bounded := s.lasting.Deadline()
-	switch {
-	case retried != nil && waited >= failingAfter:
-		detail = "its transaction is being retried after this error: " + retried.Error()
-	case waited < stallAfter, running && (bounded || waited < slowFunction):
-		s.shard.ClearStall(s)
-		return
-	case running:
-		detail = fmt.Sprintf("its transaction has run for over %v; check the database for locks, or give the call a deadline if that is normal", slowFunction)
-	case committing:
-		detail = "the database has not responded to its commit; check the database and its synchronous standbys"
-	}
-	s.shard.SetStall(s, errDatabaseWait.Error(), detail, elapsedAt(s.shard, since))
 }

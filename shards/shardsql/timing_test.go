@@ -26,20 +26,40 @@ import (
 	"github.com/weir-project/weir/shards/shardstest"
 )
 
-// fakeTx stands in for a driver under fake time. Like a blocked driver, it ignores contexts.
-type fakeTx struct{ on func(call string) }
+// fakeTx stands in for a wrapped connection under fake time. Like a blocked driver, it ignores contexts.
+type fakeTx struct {
+	on func(call string)
+	// closed is closed with the connection of the latest transaction.
+	closed chan struct{}
+}
 
 func (f fakeTx) RowsAffected() int64 { return 1 }
 
-func (f fakeTx) Exec(context.Context, string, ...any) (fakeTx, error) { return f, f.call("exec") }
-func (f fakeTx) Commit(context.Context) error                         { return f.call("commit") }
-func (f fakeTx) Rollback(context.Context) error                       { return f.call("rollback") }
+func (f fakeTx) Exec(ctx context.Context, _ string, _ ...any) (fakeTx, error) {
+	if watch, ok := sqlfence.RoleOf(ctx).(*sqlfence.Watch); ok {
+		watch.Open.Store(true)
+	}
+	return f, f.call("exec")
+}
 
-func (f fakeTx) call(name string) error { //nolint:unparam // the result keeps the methods above short
+func (f fakeTx) Commit(context.Context) error   { return f.call("commit") }
+func (f fakeTx) Rollback(context.Context) error { return f.call("rollback") }
+
+func (f fakeTx) Close() error {
+	close(f.closed)
+	return nil
+}
+
+func (f fakeTx) call(name string) error {
 	if f.on != nil {
 		f.on(name)
 	}
-	return nil
+	select {
+	case <-f.closed:
+		return net.ErrClosed
+	default:
+		return nil
+	}
 }
 
 type serializationError struct{}
@@ -77,10 +97,12 @@ func inHandlerWith(t *testing.T, config shards.Config, test func(context.Context
 		ctx := <-started
 		db := new(sql.DB)
 		claimOf(db, (*worker.Shard)(s.shard)).owner.Store(&sqlfence.Owner{Dialect: sqlfence.PostgreSQL})
-		s.pool = Pgx(db, func(context.Context) (fakeTx, error) {
+		s.pool = Pgx(db, func(ctx context.Context) (fakeTx, error) {
 			if s.down.Load() {
 				return s.tx, syscall.ECONNREFUSED
 			}
+			s.tx.closed = make(chan struct{})
+			sqlfence.LineOf(ctx).Attach(s.tx)
 			return s.tx, s.tx.call("begin")
 		})
 		test(ctx, t, s)
@@ -106,7 +128,7 @@ func TestBlockedDriverDoesNotOutlastTheStopGrace(t *testing.T) {
 			inHandler(t, func(ctx context.Context, t *testing.T, s *scene) {
 				s.tx.on = func(call string) {
 					if call == blocked {
-						<-t.Context().Done()
+						<-s.tx.closed
 					}
 				}
 				if detached {
@@ -133,7 +155,7 @@ func TestQueuedCallsDoNotOutlastTheStopGrace(t *testing.T) {
 		var begun atomic.Int32
 		s.tx.on = func(string) {
 			begun.Add(1)
-			<-t.Context().Done()
+			<-s.tx.closed
 		}
 		call := func() error {
 			return s.pool.Do(context.WithoutCancel(ctx), s.shard, func(context.Context, fakeTx) error { return nil })

@@ -24,7 +24,7 @@ var ErrRolledBack = sqlfence.ErrRolledBack
 //
 // fn must use the context that it is given. If ctx is canceled, as by a planned stop, that context lasts for half of the stop grace,
 // so that the transaction can commit and the successor need not repeat its work. It ends at once at ctx's deadline, and when the
-// ownership is lost. Do returns within the stop grace even if the driver blocks, and so calls fn on another goroutine.
+// ownership is lost. Do returns within the stop grace even if the database does not respond, and may call fn on another goroutine.
 //
 // On a connection of package shardpgx, the database checks the token only with fn's first statement, or else after fn has returned.
 //
