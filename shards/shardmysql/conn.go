@@ -33,6 +33,8 @@ type driverConn interface {
 type conn struct {
 	driverConn
 
+	multiStatements bool
+
 	// mu excludes the timer, since database/sql makes one call at a time. Rows need no lock: while any are open, the session is either in
 	// a fenced transaction or has nothing to leave.
 	mu      sync.Mutex
@@ -74,15 +76,11 @@ func (c *conn) leaveLater() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if c.tx == nil || c.tx.watch == nil {
-			c.leaveNow()
+			ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
+			defer cancel()
+			_ = c.leave(ctx) // the pool discards a closed connection
 		}
 	})
-}
-
-func (c *conn) leaveNow() {
-	ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
-	defer cancel()
-	_ = c.leave(ctx) // the pool discards a closed connection
 }
 
 // closeAfter ends the session if one of the fence's statements has failed, because its state is then unknown.
@@ -97,8 +95,8 @@ func (c *conn) closeAfter(err error) error {
 func (c *conn) BeginTx(ctx context.Context, options driver.TxOptions) (driver.Tx, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	t := &transaction{conn: c, postponed: &options}
-	if _, fenced := sqlfence.RoleOf(ctx).(sqlfence.Begin); !fenced || options.ReadOnly {
+	t := &transaction{conn: c, options: options}
+	if _, fenced := sqlfence.RoleOf(ctx).(sqlfence.Begin); !fenced {
 		if err := t.begin(ctx); err != nil {
 			return nil, err
 		}
@@ -127,6 +125,23 @@ func (c *conn) PrepareContext(ctx context.Context, query string) (driver.Stmt, e
 		return nil, err
 	}
 	return &stmt{driverStmt: inner, conn: c, query: query}, nil
+}
+
+// Exec and Query are for callers of Conn.Raw, to whom the driver's manual shows them.
+func (c *conn) Exec(query string, args []driver.Value) (driver.Result, error) {
+	return c.ExecContext(context.Background(), query, named(args))
+}
+
+func (c *conn) Query(query string, args []driver.Value) (driver.Rows, error) {
+	return c.QueryContext(context.Background(), query, named(args))
+}
+
+func named(args []driver.Value) []driver.NamedValue {
+	all := make([]driver.NamedValue, len(args))
+	for i, value := range args {
+		all[i] = driver.NamedValue{Ordinal: i + 1, Value: value}
+	}
+	return all
 }
 
 func (c *conn) Prepare(query string) (driver.Stmt, error) {

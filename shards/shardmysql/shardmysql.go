@@ -1,8 +1,9 @@
-// Package shardmysql opens connections of go-sql-driver/mysql on which the fence of package shardsql takes the place of BEGIN, and writes
-// nothing. Once a fenced transaction has ended early, they refuse its remaining statements. Everything else runs as without this package.
+// Package shardmysql opens the connections of go-sql-driver/mysql that package shardsql needs for MySQL and MariaDB. On them, the fence
+// takes the place of BEGIN, and writes nothing. Inside a fenced transaction, they refuse every statement that could end it, such as DDL,
+// or CALL without the option shardsql.XA. Everything else runs as without this package.
 //
-// A shard's transactions run in parallel on these connections, so they need their own row locks, as they do without Weir.
-// docs/shards/sql.md has the costs and limits.
+// A shard's transactions run in parallel, so they need their own row locks, as they do without Weir.
+// docs/reference/sql-drivers.md has the costs and limits.
 package shardmysql
 
 import (
@@ -19,11 +20,15 @@ import (
 
 // Open replaces sql.Open("mysql", dsn).
 func Open(dsn string) (*sql.DB, error) {
-	inner, err := mysql.MySQLDriver{}.OpenConnector(dsn)
+	config, err := mysql.ParseDSN(dsn)
 	if err != nil {
 		return nil, err
 	}
-	return sql.OpenDB(connector{inner}), nil
+	wrapped, err := NewConnector(config)
+	if err != nil {
+		return nil, err
+	}
+	return sql.OpenDB(wrapped), nil
 }
 
 // NewConnector replaces [mysql.NewConnector].
@@ -32,17 +37,21 @@ func NewConnector(config *mysql.Config) (driver.Connector, error) {
 	if err != nil {
 		return nil, err
 	}
-	return connector{inner}, nil
+	return connector{Connector: inner, multiStatements: config.MultiStatements}, nil
 }
 
-type connector struct{ driver.Connector }
+type connector struct {
+	driver.Connector
+
+	multiStatements bool
+}
 
 func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
 	inner, err := as[driverConn](c.Connector.Connect(ctx))
 	if err != nil {
 		return nil, err
 	}
-	return &conn{driverConn: inner, session: sqlfence.MySQLSession{Conn: inner}}, nil
+	return &conn{driverConn: inner, multiStatements: c.multiStatements, session: sqlfence.MySQLSession{Conn: inner}}, nil
 }
 
 // as gives access to the optional methods of a driver's result, which a wrapper has to pass on.

@@ -28,6 +28,14 @@ func (s *stmt) QueryContext(ctx context.Context, args []driver.NamedValue) (driv
 	return run(ctx, s.conn, s.query, func() (driver.Rows, error) { return s.conn.watchRows(s.driverStmt.QueryContext(ctx, args)) })
 }
 
+func (s *stmt) Exec(args []driver.Value) (driver.Result, error) {
+	return s.ExecContext(context.Background(), named(args))
+}
+
+func (s *stmt) Query(args []driver.Value) (driver.Rows, error) {
+	return s.QueryContext(context.Background(), named(args))
+}
+
 func (s *stmt) Close() error {
 	s.conn.mu.Lock()
 	defer s.conn.mu.Unlock()

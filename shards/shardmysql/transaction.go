@@ -1,38 +1,38 @@
 package shardmysql
 
 import (
+	"cmp"
 	"context"
 	"database/sql/driver"
 	"errors"
-	"io"
+	"fmt"
+
+	"github.com/go-sql-driver/mysql"
 
 	"github.com/weir-project/weir/shards/internal/sqlfence"
 	"github.com/weir-project/weir/shards/internal/sqltext"
 )
 
-// transaction is an ordinary one until it gets a watch. From then on it sends a statement or its commit only if the server's transaction
-// is known to be still the one that has held the fence. MySQL would otherwise begin another without a word.
-type transaction struct {
-	conn      *conn
-	postponed *driver.TxOptions // nil once it has begun
-	inner     driver.Tx         // nil if the hold has begun it
-	watch     *sqlfence.Watch
+var errUsedBeforeXA = fmt.Errorf("%w: an XA transaction cannot include statements that were sent before it; "+
+	"with the option XA, send them from the function", sqlfence.ErrUnavailable)
 
-	// verify is set if the latest statement may have ended the transaction. It runs before the next, when that statement's rows are closed.
-	verify func(context.Context) error
-	// tampered is set after a statement that may also have changed the session's settings.
-	tampered bool
+// transaction is an ordinary one until it gets a watch. From then on it sends a statement or its commit only if the server's transaction
+// is known to be still the one that has held the fence. MySQL would otherwise begin another without a word. So it sends no statement
+// that could end the transaction without an error, unless the server rejects those under XA, and nothing after an error that could have.
+type transaction struct {
+	conn    *conn
+	options driver.TxOptions
+	inner   driver.Tx // nil if BEGIN is postponed, or the hold has taken its place
+	used    bool      // a statement has preceded the hold
+	watch   *sqlfence.Watch
 }
 
 // begin sends BEGIN, if that is still due.
 func (t *transaction) begin(ctx context.Context) (err error) {
-	if err := t.conn.leave(ctx); err != nil || t.postponed == nil {
+	if err := t.conn.leave(ctx); err != nil || t.inner != nil {
 		return err
 	}
-	t.inner, err = t.conn.driverConn.BeginTx(ctx, *t.postponed)
-	if err == nil {
-		t.postponed = nil
-	}
+	t.inner, err = t.conn.driverConn.BeginTx(ctx, t.options)
 	return err
 }
 
@@ -41,55 +41,65 @@ func (t *transaction) hold(ctx context.Context, watch *sqlfence.Watch) error {
 	defer t.conn.mu.Unlock()
 	t.watch = watch
 	watch.Open.Store(true)
-	if watch.ReadOnly {
+	if watch.ReadOnly && !watch.XA {
 		return t.begin(ctx)
 	}
-	options := t.postponed
-	t.postponed = nil
-	return t.conn.closeAfter(t.conn.session.Hold(ctx, watch, options))
+	return t.conn.closeAfter(t.enter(ctx))
+}
+
+func (t *transaction) enter(ctx context.Context) error {
+	session := &t.conn.session
+	switch {
+	case t.inner == nil:
+	case !t.watch.XA:
+		return session.Hold(ctx, t.watch, nil)
+	case t.used:
+		return errUsedBeforeXA
+	default: // the XA transaction replaces the empty one that the application has begun
+		if err := session.End(ctx, t.watch, false); err != nil {
+			return err
+		}
+	}
+	if !t.watch.ReadOnly {
+		return session.Hold(ctx, t.watch, &t.options)
+	}
+	if err := session.Leave(ctx); err != nil {
+		return err
+	}
+	return session.Begin(ctx, t.watch, t.options)
 }
 
 // admit precedes each statement.
 func (t *transaction) admit(ctx context.Context, query string) error {
 	if t.watch == nil {
+		t.used = true
 		return t.begin(ctx)
 	}
-	if err := ctx.Err(); err != nil { // the verification would fail without having asked
+	if err := t.watch.Verify(ctx); err != nil {
 		return err
 	}
-	if err := t.check(ctx); err != nil {
-		return err
-	}
-	syntax := sqltext.Syntax{MySQL: true, Backslashes: true}
-	if syntax.CannotCommit(query) {
+	switch word := sqltext.MayEndMySQL(query, t.conn.multiStatements); {
+	case word == "":
 		return nil
-	}
-	if syntax.Ends(query) {
+	case (sqltext.Syntax{MySQL: true, Backslashes: true}).Ends(query):
 		return t.watch.Fail(sqlfence.ErrEndRefused)
+	case t.watch.XA:
+		return nil
+	default:
+		return t.watch.Fail(sqlfence.StatementRefused(word))
 	}
-	if err := t.conn.session.Mark(ctx); err != nil {
-		return t.note(err)
-	}
-	t.verify, t.tampered = t.conn.session.VerifyMark, true
-	return nil
 }
 
-// note sees the error of each statement, and returns it. t is nil outside a transaction.
+// note sees the error of each statement, and returns it. t is nil outside a transaction. It sends no query, which would replace the
+// application's warnings.
 func (t *transaction) note(err error) error {
-	if err != nil && t != nil && t.watch != nil && t.verify == nil && !errors.Is(err, driver.ErrSkip) && !errors.Is(err, io.EOF) {
-		t.verify = t.conn.session.VerifyOpen
+	if err == nil || t == nil || t.watch == nil {
+		return err
+	}
+	if server, ok := errors.AsType[*mysql.MySQLError](err); ok && !t.conn.session.Survives(server.Number, string(server.SQLState[:])) {
+		_ = t.watch.Fail(fmt.Errorf("%w: %w", sqlfence.ErrRolledBack, err))
 	}
 	return err
-}
-
-func (t *transaction) check(ctx context.Context) error {
-	if verify := t.verify; verify != nil {
-		t.verify = nil
-		if err := verify(ctx); err != nil {
-			return t.watch.Fail(err)
-		}
-	}
-	return t.watch.Verify(ctx)
 }
 
 func (t *transaction) Commit() error { return t.end(true) }
@@ -113,21 +123,14 @@ func (t *transaction) end(commit bool) error {
 }
 
 func (t *transaction) endFenced(ctx context.Context, commit bool) error {
-	var refusal error
+	defer t.conn.leaveLater()
 	if !t.watch.Ending() {
-		refusal = t.watch.Fail(sqlfence.ErrEndRefused)
-	} else if commit {
-		refusal = t.check(ctx)
+		_ = t.watch.Fail(sqlfence.ErrEndRefused)
 	}
-	t.watch.Open.Store(false)
-	err := t.conn.closeAfter(t.conn.session.End(ctx, commit && refusal == nil))
-	if t.tampered {
-		t.conn.leaveNow()
-	} else {
-		t.conn.leaveLater()
-	}
-	if refusal != nil {
-		return refusal
+	t.watch.Open.Store(!t.conn.driverConn.IsValid()) // a lost connection sends no commit
+	err := t.conn.closeAfter(t.conn.session.End(ctx, t.watch, commit && t.watch.Verify(ctx) == nil))
+	if commit || !t.watch.Ending() {
+		return cmp.Or(t.watch.Verify(ctx), err)
 	}
 	return err
 }

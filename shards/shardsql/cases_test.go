@@ -119,10 +119,10 @@ var fenceCases = []fenceCase{
 	{name: "ROLLBACK in a script", where: setup.isPostgres, event: statements("SELECT ';'; ROLLBACK; " + writeRow)},
 	{name: "chain", where: onServer, event: statements("ROLLBACK AND CHAIN", writeRow, "COMMIT")},
 	{name: "BEGIN", where: setup.isMySQL, event: statements("BEGIN")},
-	{name: "DDL", where: setup.isMySQL, commitsEarly: setup.isMySQL, event: statements("DROP TABLE IF EXISTS missing")},
-	{name: "failed DDL", where: setup.isMySQL, want: "1051", commitsEarly: setup.isMySQL, event: statements("DROP TABLE missing")},
-	{name: "procedure", where: setup.isMySQL, commitsEarly: setup.isMySQL, unnoticed: true, event: statements("CALL begin_again()")},
-	{name: "SET autocommit", where: setup.isMySQL, commitsEarly: setup.isMySQL, event: statements("SET autocommit = 1")},
+	{name: "DDL", where: setup.isMySQL, commitsEarly: inPython, event: statements("DROP TABLE IF EXISTS missing")},
+	{name: "failed DDL", where: setup.isMySQL, want: "1051|1399|SHARD_STATEMENT_REFUSED", commitsEarly: inPython, event: statements("DROP TABLE missing")},
+	{name: "procedure", where: setup.isMySQL, commitsEarly: inPython, unnoticed: true, event: statements("CALL begin_again()")},
+	{name: "SET autocommit", where: setup.isMySQL, commitsEarly: inPython, event: statements("SET autocommit = 1")},
 
 	// The application ends it through the driver.
 	{name: "commit method", event: calls("commit")},

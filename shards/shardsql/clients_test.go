@@ -101,7 +101,11 @@ func (r *rig) pausable(reach func(string)) *sql.DB {
 }
 
 func (on target) options() []shardsql.Option {
-	return []shardsql.Option{shardsql.RetryFor(0), shardsql.IdleTimeout(on.idleTimeout)}
+	options := []shardsql.Option{shardsql.RetryFor(0), shardsql.IdleTimeout(on.idleTimeout)}
+	if on.xa {
+		return append(options, shardsql.XA())
+	}
+	return options
 }
 
 func openStandard(r *rig, reach func(string)) transactor {

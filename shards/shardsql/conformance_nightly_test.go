@@ -10,7 +10,8 @@ import (
 
 func TestEverySetupOfGo(t *testing.T) {
 	noAutocommit := target{name: "mariadb-without-autocommit", kind: mariadb.kind, ownerParameters: "autocommit=0"}
-	conform(t, slices.Concat(setupsOf(standard, noAutocommit), setupsOf(adapter, servers...), setupsOf(nativePgx, postgres18)))
+	conform(t, slices.Concat(setupsOf(standard, noAutocommit, noAutocommit.withXA()),
+		setupsOf(adapter, servers...), setupsOf(adapter, mysql8.withXA(), mariadb.withXA()), setupsOf(nativePgx, postgres18)))
 }
 
 func TestEverySetupOfWrappedConnections(t *testing.T) {
@@ -61,13 +62,13 @@ func variations() (all []target) {
 	for _, on := range []target{postgres15, pooled} {
 		all = append(all, on.withIsolation("repeatable read"), on.withIsolation("serializable"))
 	}
-	for _, on := range []target{mysql8, mariadb, mysql8.inParallel(), mariadb.inParallel()} {
+	for _, on := range []target{mysql8, mariadb, mysql8.inParallel(), mariadb.inParallel(), mysql8.withXA(), mariadb.withXA()} {
 		all = append(all, on.withIsolation("read committed"), on.withIsolation("serializable"))
 	}
 	for _, on := range []target{postgres15, mysql8, mariadb} {
 		all = append(all, on.withIsolation("read uncommitted"))
 	}
-	return append(all, mysql8.inParallel(), mariadb.inParallel())
+	return append(all, mysql8.inParallel(), mariadb.inParallel(), mysql8.withXA(), mariadb.withXA())
 }
 
 func TestEverySetupOfIsolation(t *testing.T) {

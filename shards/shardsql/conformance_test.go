@@ -23,6 +23,8 @@ func TestConformance(t *testing.T) {
 	variants := []target{
 		{name: "sqlite-wal", parameters: wal},
 		{name: "sqlite-traced", traced: true},
+		mysql8.withXA(),
+		mariadb.withXA(),
 	}
 	conform(t, slices.Concat(setupsOf(standard, targets...), setupsOf(standard, variants...), setupsOf(nativePgx, postgres15, pooled)))
 }
@@ -101,7 +103,7 @@ func checkCase(t *testing.T, s setup, c fenceCase) {
 	for o := range pauseEverywhere(t, s, c) {
 		require.False(t, o.isStale(), "stale write: %v", o)
 		switch {
-		case commitsEarly && (isWrapped(s) || inPython(s) && !c.unnoticed):
+		case commitsEarly && !c.unnoticed:
 			require.Error(t, o.err, "%v", o)
 			require.LessOrEqual(t, o.written, 1, "a statement has followed the end of the transaction: %v", o)
 		case o.err == nil:

@@ -152,17 +152,10 @@ func TestAClaimEndsAllParallelTransactions(t *testing.T) {
 			db := r.pool(4)
 			var paused []func() error
 			for range 3 {
-				_, resume := r.pauseIn(stale[i], func(fn func(*sql.Tx) error) error {
-					return shardsql.Do(t.Context(), db, stale[i], func(_ context.Context, tx *sql.Tx) error {
-						// This ends the row lock, as a deadlock does, so only the slot keeps the DDL from committing a stale row.
-						assert.NoError(t, statements("ROLLBACK AND NO CHAIN NO RELEASE").in(r, tx))
-						assert.NoError(t, fn(tx))
-						return statements("DROP TABLE IF EXISTS missing").in(r, tx)
-					}, shardsql.RetryFor(0))
-				})
+				_, resume := r.pauseIn(stale[i], func(fn func(*sql.Tx) error) error { return shardsql.Tx(t.Context(), db, stale[i], fn) })
 				paused = append(paused, resume)
 			}
-			require.ErrorIs(t, paused[0](), shardsql.ErrCommitUnknown) // frees slot 0
+			require.NoError(t, paused[0]()) // frees slot 0
 			require.NoError(t, successor.open(r, func(string) {}).write(owned[i], func() {}))
 			for _, resume := range paused[1:] {
 				require.Error(t, resume())

@@ -31,6 +31,11 @@ func newSettings(shard *worker.Shard, options []Option) settings {
 // begins the transactions.
 func Isolation(level sql.IsolationLevel) Option { return func(s *settings) { s.isolation = level } }
 
+// XA runs the transaction as an XA transaction on MySQL and MariaDB, in which the server rejects every statement that would commit.
+// The function may then send CALL, DO and other statements that are otherwise refused. It costs two round trips, and changes nothing
+// on other databases.
+func XA() Option { return func(s *settings) { s.mode.XA = true } }
+
 // ReadOnly begins a read-only transaction, to which the fence adds no statement. It sees everything that earlier owners have committed.
 // Only the lease shows that there is no later owner, as with [shards.Shard.Check], and there is no [IdleTimeout]. A [Pool] rejects this
 // option, and on SQLite it changes nothing. In failsafe mode it continues as fenced writes do, and so may see a successor's commits.

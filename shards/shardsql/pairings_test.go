@@ -30,10 +30,15 @@ func (on target) inParallel() target {
 	return on
 }
 
-// ownClients returns the clients of this release that differ on the target.
+func (on target) withXA() target {
+	on.name, on.xa = on.name+"-xa", true
+	return on
+}
+
+// ownClients returns the clients of this release that can use the target.
 func (on target) ownClients(python client) []client {
-	if on.parallel {
-		return []client{python}
+	if on.xa {
+		return []client{standard}
 	}
 	return []client{standard, python}
 }
@@ -49,10 +54,12 @@ func (on target) pythonDriver() string {
 }
 
 // pairReleases lets each release take over from both languages, and the other way round. The Python packages stand for releases 0.4.0
-// and 0.5.0, whose Go packages send the same statements.
+// to 0.6.0, whose Go packages send the same statements.
 func pairReleases(t *testing.T, list ...target) {
 	current, python040, python050 := newPythonPackage(t, repository), releasedPythonPackage(t, "0.4.0"), releasedPythonPackage(t, "0.5.0")
+	python060 := releasedPythonPackage(t, "0.6.0")
 	for _, on := range list {
+		release060 := python060.client(on.pythonDriver(), "cursor")
 		release040, release050 := python040.client(on.pythonDriver(), "cursor"), python050.client(on.pythonDriver(), "cursor")
 		for _, own := range on.ownClients(current.client(on.pythonDriver(), "cursor")) {
 			pair(t, setup{on, own}, []fenceCase{
@@ -63,6 +70,8 @@ func pairReleases(t *testing.T, list ...target) {
 				{name: "by 0.4.0 with a new count", successor: &release040, newCount: true},
 				{name: "from 0.5.0", stale: &release050, installer: &release050},
 				{name: "by 0.5.0", successor: &release050, installer: &release050},
+				{name: "from 0.6.0", stale: &release060},
+				{name: "by 0.6.0", successor: &release060},
 				{name: "from 0.5.0 with a replaced table", where: setup.isPostgres, stale: &release050, installer: &release050, before: replaceTable},
 			})
 			pair(t, setup{on.withoutDDL(), own}, []fenceCase{ // so the functions remain those of 0.5.0
@@ -108,7 +117,7 @@ func (r *rig) installFunctions(s *shards.Shard, old, current client) {
 // The nightly run has the other databases and isolation levels.
 func TestReleasesExcludeEachOther(t *testing.T) {
 	t.Parallel()
-	pairReleases(t, postgres15, mariadb)
+	pairReleases(t, postgres15, mariadb.inParallel(), mariadb.withXA())
 }
 
 // outwaitedByRelease030 sets the shortest idle timeout that parallel transactions have. They do not write their session to the owner row,

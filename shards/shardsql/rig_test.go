@@ -52,6 +52,8 @@ type target struct {
 	// idleTimeout is normally off there, so that it cannot hide a claim that fails to terminate a session.
 	idleTimeout time.Duration
 	forbidDDL   bool
+	// xa sets that option there.
+	xa bool
 }
 
 var (

@@ -5,6 +5,7 @@ package shardsql_test
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"fmt"
 	"runtime"
@@ -199,7 +200,10 @@ func TestAMySQLSessionKeepsTheFenceToItself(t *testing.T) {
 				_ = errors.Join(insert(tx, stale[0]), tx.Commit())
 			},
 			"open transaction, which BEGIN would commit": func() { _ = errors.Join(errorOf(db.Exec("BEGIN")), errorOf(db.Exec(write))) },
-			"changed setting": func() { _ = r.once(db, stale[0], statements(write, "SET autocommit = 1")) },
+			"raw connection": func() {
+				conn, _ := db.Conn(t.Context())
+				_ = errors.Join(conn.Raw(func(raw any) error { return errorOf(raw.(driver.Execer).Exec(write, nil)) }), conn.Close()) //nolint:staticcheck // as the driver's manual does
+			},
 		} {
 			before := r.writes()
 			require.NoError(t, r.write(db, stale[0]))

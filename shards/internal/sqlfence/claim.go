@@ -7,6 +7,12 @@ import (
 	"slices"
 )
 
+// maxSteps bounds the loops of a claim. Each step changes rows, so they end long before that, unless the database hides rows or changes.
+const maxSteps = 1000
+
+var errNoProgress = fmt.Errorf("%w: the claim's changes to %s do not show in its queries; check that table for triggers and row-level "+
+	"security, and that no proxy caches, limits or redirects the queries", ErrUnavailable, Table)
+
 // Claimer runs the steps of a claim on one connection. Each step can be repeated, also on another connection.
 type Claimer struct{ store store }
 
@@ -22,7 +28,7 @@ func (o *Owner) WithClaimer(ctx context.Context, conn *sql.Conn, fn func(Claimer
 // Claim advances the claim as far as it can without waiting. If it returns neither rows nor an error, no earlier owner of any of the keys
 // can commit, provided that its count is known; see [Claimer.RevokeUnknown]. Otherwise transactions have locked those rows.
 func (c Claimer) Claim(ctx context.Context) (locked []Row, err error) {
-	for len(locked) == 0 && err == nil {
+	for range maxSteps {
 		var found survey
 		found, err = c.store.survey(ctx)
 		switch {
@@ -36,8 +42,11 @@ func (c Claimer) Claim(ctx context.Context) (locked []Row, err error) {
 		default:
 			return nil, nil
 		}
+		if len(locked) > 0 || err != nil {
+			return locked, err
+		}
 	}
-	return locked, err
+	return nil, errNoProgress
 }
 
 // Explain says why a transaction has got [ErrNotHeld].
@@ -62,7 +71,7 @@ func (c Claimer) Unknown(ctx context.Context, below uint64) ([]Row, error) {
 
 // RevokeUnknown revokes all rows of [Claimer.Unknown], or returns those that are locked. No current owner may be below the token.
 func (c Claimer) RevokeUnknown(ctx context.Context, below uint64) (locked []Row, err error) {
-	for len(locked) == 0 {
+	for range maxSteps {
 		rows, err := c.Unknown(ctx, below)
 		if err != nil || len(rows) == 0 {
 			return nil, err
@@ -72,11 +81,11 @@ func (c Claimer) RevokeUnknown(ctx context.Context, below uint64) (locked []Row,
 			names[i] = r.Name
 		}
 		locked, err = c.store.update(ctx, names, c.store.revocable(unknownLayout, below), revokeAssignment)
-		if err != nil {
-			return nil, err
+		if len(locked) > 0 || err != nil {
+			return locked, err
 		}
 	}
-	return locked, nil
+	return nil, errNoProgress
 }
 
 // survey holds the rows that concern an owner. A missing row has only a name.

@@ -57,6 +57,8 @@ type Guard interface {
 type Mode struct {
 	// ReadOnly means that the transaction was begun so. SQLite's drivers ignore that, so it is fenced there like any other.
 	ReadOnly bool
+	// XA makes MySQL itself reject the statements that would commit. The other dialects ignore it.
+	XA bool
 }
 
 // unguarded holds nothing.

@@ -68,13 +68,15 @@ func mysqlCommitError(err error) error {
 	return CommitUnknown(err)
 }
 
-// withMySQLSettings makes each statement of fn commit by itself and return names in UTF-8, whatever the pool's defaults. It also sets
+// withMySQLSettings makes each statement of fn commit by itself and return all rows in UTF-8, whatever the pool's defaults. It also sets
 // the shortest lock timeout that MySQL has, for a row that is locked between the two statements of updateMySQL.
 func (s store) withMySQLSettings(ctx context.Context, fn func() error) error {
 	const (
 		change = `SET @weir_autocommit = @@autocommit, @weir_timeout = @@innodb_lock_wait_timeout, @weir_charset = @@character_set_results,
-  autocommit = 1, innodb_lock_wait_timeout = 1, character_set_results = utf8mb4`
-		restore = `SET autocommit = @weir_autocommit, innodb_lock_wait_timeout = @weir_timeout, character_set_results = @weir_charset`
+  @weir_limit = @@sql_select_limit, autocommit = 1, innodb_lock_wait_timeout = 1, character_set_results = utf8mb4,
+  sql_select_limit = 18446744073709551615`
+		restore = `SET autocommit = @weir_autocommit, innodb_lock_wait_timeout = @weir_timeout, character_set_results = @weir_charset,
+  sql_select_limit = @weir_limit`
 	)
 	if err := s.exec(ctx, change, nil); err != nil {
 		return err

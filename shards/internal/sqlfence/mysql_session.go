@@ -2,12 +2,14 @@ package sqlfence
 
 import (
 	"context"
+	"crypto/rand"
 	"database/sql"
 	"database/sql/driver"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 )
 
@@ -28,6 +30,10 @@ type MySQLSession struct {
 
 	slot heldSlot
 	idle time.Duration
+	// xid is the quoted id of the open XA transaction, if there is one.
+	xid string
+	// survivesTimeouts is set if the server rolls back only the statement that has waited too long for a lock.
+	survivesTimeouts bool
 	// again is prepared, because parsing would take a quarter of its time.
 	again driver.StmtQueryContext
 }
@@ -58,13 +64,18 @@ func (s store) readLockNames(ctx context.Context) error {
 	return err
 }
 
-// Entered reports whether the session still has the fence's settings.
-func (s *MySQLSession) Entered() bool { return s.slot.owner != nil }
+// entered reports whether the session still has the fence's settings.
+func (s *MySQLSession) entered() bool { return s.slot.owner != nil }
 
 // Hold fences a transaction. It also begins that with the options, unless they are nil.
 func (s *MySQLSession) Hold(ctx context.Context, w *Watch, begin *driver.TxOptions) error {
-	if s.Entered() && s.idle == w.idle {
-		if err := s.holdAgain(ctx, w.owner, begin); !errors.Is(err, errSlotTaken) {
+	if s.entered() && s.idle == w.idle {
+		if err := s.holdAgain(ctx, w, begin); !errors.Is(err, errSlotTaken) {
+			return err
+		}
+	}
+	if s.xid != "" { // that hold has begun it, and the leave cannot end it
+		if err := s.End(ctx, w, false); err != nil {
 			return err
 		}
 	}
@@ -79,14 +90,15 @@ func (s *MySQLSession) Hold(ctx context.Context, w *Watch, begin *driver.TxOptio
 	if err := s.exec(ctx, enter); err != nil {
 		return err
 	}
-	return s.lockRow(ctx, begin, func() (driver.Rows, error) {
+	return s.lockRow(ctx, w, begin, func() (driver.Rows, error) {
 		return s.Conn.QueryContext(ctx, w.owner.expandOnce(mysqlHoldInSession, ""), nil)
 	})
 }
 
 // holdAgain does not wait for the named lock. It already has the row by then, for which the lock's holder may be waiting, and the server
 // detects no deadlock between those kinds of lock. It releases even the same lock, so that a waiting session gets its turn.
-func (s *MySQLSession) holdAgain(ctx context.Context, owner *Owner, begin *driver.TxOptions) error {
+func (s *MySQLSession) holdAgain(ctx context.Context, w *Watch, begin *driver.TxOptions) error {
+	owner := w.owner
 	if s.again == nil {
 		prepared, err := s.Conn.PrepareContext(ctx, owner.expand(mysqlHoldAgain, nil))
 		if err != nil {
@@ -106,12 +118,33 @@ func (s *MySQLSession) holdAgain(ctx context.Context, owner *Owner, begin *drive
 		{Value: hex.EncodeToString([]byte(owner.Cluster))},
 		{Value: int64(owner.Token)},
 	}
-	return s.lockRow(ctx, begin, func() (driver.Rows, error) { return s.again.QueryContext(ctx, arguments) })
+	return s.lockRow(ctx, w, begin, func() (driver.Rows, error) { return s.again.QueryContext(ctx, arguments) })
 }
 
-func (s *MySQLSession) lockRow(ctx context.Context, begin *driver.TxOptions, hold func() (driver.Rows, error)) error {
-	if begin != nil && sql.IsolationLevel(begin.Isolation) != sql.LevelDefault {
-		if err := s.exec(ctx, "SET TRANSACTION ISOLATION LEVEL "+sql.IsolationLevel(begin.Isolation).String()); err != nil {
+// Begin sets the options of the next transaction, and starts that if it is an XA transaction. Any other starts with its first query.
+func (s *MySQLSession) Begin(ctx context.Context, w *Watch, options driver.TxOptions) error {
+	var traits []string
+	if level := sql.IsolationLevel(options.Isolation); level != sql.LevelDefault {
+		traits = append(traits, "ISOLATION LEVEL "+level.String())
+	}
+	if options.ReadOnly {
+		traits = append(traits, "READ ONLY")
+	}
+	if traits != nil {
+		if err := s.exec(ctx, "SET TRANSACTION "+strings.Join(traits, ", ")); err != nil {
+			return err
+		}
+	}
+	if !w.XA {
+		return nil
+	}
+	s.xid = "'weir-" + rand.Text() + "'" // all clients of a server share one space of ids
+	return s.exec(ctx, mysqlStartXA+s.xid)
+}
+
+func (s *MySQLSession) lockRow(ctx context.Context, w *Watch, begin *driver.TxOptions, hold func() (driver.Rows, error)) error {
+	if begin != nil {
+		if err := s.Begin(ctx, w, *begin); err != nil {
 			return err
 		}
 	}
@@ -119,8 +152,11 @@ func (s *MySQLSession) lockRow(ctx context.Context, begin *driver.TxOptions, hol
 	if err != nil {
 		return err
 	}
-	result := make([]driver.Value, 1)
+	result := make([]driver.Value, len(rows.Columns()))
 	err = errors.Join(rows.Next(result), rows.Close())
+	if len(result) > 1 { // only a session's first hold asks
+		s.survivesTimeouts = result[1] == int64(0)
+	}
 	switch {
 	case errors.Is(err, io.EOF):
 		return ErrNotHeld
@@ -137,7 +173,7 @@ func (s *MySQLSession) lockRow(ctx context.Context, begin *driver.TxOptions, hol
 
 // Leave restores the application's settings, and releases the named lock. It would commit an open transaction.
 func (s *MySQLSession) Leave(ctx context.Context) error {
-	if !s.Entered() {
+	if !s.entered() {
 		return nil
 	}
 	defer s.Forget()
@@ -151,32 +187,38 @@ func (s *MySQLSession) Forget() {
 }
 
 // End commits or rolls back, whatever the session's completion_type.
-func (s *MySQLSession) End(ctx context.Context, commit bool) error {
-	if commit {
+func (s *MySQLSession) End(ctx context.Context, w *Watch, commit bool) error {
+	xid := s.xid
+	s.xid = ""
+	if xid != "" {
+		// After a rollback that a statement has hidden, only XA END fails. MariaDB would report the commit as a success.
+		if err := s.exec(ctx, mysqlEndXA+xid); err != nil && commit {
+			commit = false
+			_ = w.Fail(fmt.Errorf("%w: %w", ErrRolledBack, err))
+		}
+	}
+	switch {
+	case xid == "" && commit:
 		return s.exec(ctx, mysqlCommit)
+	case xid == "":
+		return s.exec(ctx, mysqlRollback)
+	case commit:
+		return s.exec(ctx, mysqlCommitXA+xid+mysqlOnePhase)
+	default:
+		return s.exec(ctx, mysqlRollbackXA+xid)
 	}
-	return s.exec(ctx, mysqlRollback)
 }
 
-// VerifyOpen follows a failed statement. It asks the server, because the errors that roll back a whole transaction depend on its version
-// and its settings.
-func (s *MySQLSession) VerifyOpen(ctx context.Context) error {
-	const transactionInProgress = 1568
-	if number, _ := numberField(s.exec(ctx, mysqlProbeTransaction), "Number"); number != transactionInProgress {
-		return ErrRolledBack
-	}
-	return nil
-}
-
-// Mark precedes a statement that may commit, and may then even begin another transaction.
-func (s *MySQLSession) Mark(ctx context.Context) error { return s.exec(ctx, mysqlSavepoint) }
-
-// VerifyMark follows that statement.
-func (s *MySQLSession) VerifyMark(ctx context.Context) error {
-	if err := s.exec(ctx, mysqlReleaseSavepoint); err != nil {
-		return CommitUnknown(fmt.Errorf("a statement of the function, such as DDL or a procedure, may have ended the transaction: %w", err))
-	}
-	return nil
+// Survives reports whether a transaction certainly continues after an error of the server. InnoDB rolls back as a whole after a deadlock
+// and some other errors, which depend on its version and settings, and the session then begins another transaction without a word.
+func (s *MySQLSession) Survives(number uint16, state string) bool {
+	const lockTimeout = 1205
+	// The classes are those of warnings, a missing row, an unsupported feature, cardinality, data, constraints, a read-only transaction,
+	// syntax and names, a view's check, and SIGNAL. The numbers are for a missing default, a wrong value, an unknown variable, SIGNAL, three
+	// kinds of invalid JSON, a check constraint, NOWAIT, and two timeouts of a statement.
+	return oneOf(state[:2], "01", "02", "0A", "21", "22", "23", "25", "42", "44", "45") ||
+		oneOf(number, 1364, 1366, 1193, 1644, 3140, 3141, 3143, 3819, 3572, 3024, 1969) ||
+		(number == lockTimeout && s.survivesTimeouts)
 }
 
 func (s *MySQLSession) exec(ctx context.Context, statement string) error {

@@ -151,10 +151,6 @@ WHERE table_name IN (${rows}) AND start_key = '' AND ${condition} AND ${free}`
 
 	mysqlSlotName = `CONCAT(LEFT(${lock}, 60), '/', ${slot})`
 
-	mysqlSavepoint = `SAVEPOINT weir_fence`
-
-	mysqlReleaseSavepoint = `RELEASE SAVEPOINT weir_fence`
-
 	mysqlRollback = `ROLLBACK AND NO CHAIN NO RELEASE`
 
 	mysqlTerminate = `KILL IS_USED_LOCK(${lock})`
@@ -167,15 +163,20 @@ const (
 
 	mysqlEndOpenTransaction = `, autocommit = 1, autocommit = 0`
 
-	mysqlHoldInSession = `SELECT IF(${read_only}, 2, @weir_locked) AS held FROM weir_shard_fence WHERE ${own} LOCK IN SHARE MODE`
+	mysqlHoldInSession = `SELECT IF(${read_only}, 2, @weir_locked) AS held, @@innodb_rollback_on_timeout
+FROM weir_shard_fence WHERE ${own} LOCK IN SHARE MODE`
 
 	mysqlHoldAgain = `SELECT IF(${read_only}, 2, RELEASE_LOCK(?) AND GET_LOCK(?, 0)) AS held FROM weir_shard_fence
 WHERE table_name = CONVERT(UNHEX(?) USING utf8mb4) COLLATE utf8mb4_bin AND start_key = '' AND cluster = UNHEX(?) AND epoch = ?
   AND claim = 0 AND released = 0 LOCK IN SHARE MODE`
 
-	mysqlProbeTransaction = `SET TRANSACTION READ WRITE`
-
 	mysqlCommit = `COMMIT AND NO CHAIN NO RELEASE`
+
+	mysqlStartXA    = `XA START `
+	mysqlEndXA      = `XA END `
+	mysqlCommitXA   = `XA COMMIT `
+	mysqlOnePhase   = ` ONE PHASE`
+	mysqlRollbackXA = `XA ROLLBACK `
 
 	mysqlLeaveSession = `SET @weir_locked = RELEASE_LOCK(${lock}), autocommit = 1, autocommit = @weir_autocommit, wait_timeout = @weir_timeout`
 )

@@ -12,6 +12,13 @@ import (
 var ErrEndRefused = errors.New("SHARD_TX_ENDED: the function has tried to end its transaction, which is therefore rolled back; " +
 	"return nil to commit, or an error to roll back")
 
+// StatementRefused is the error of a wrapped connection to MySQL for a statement that begins with the word.
+func StatementRefused(word string) error {
+	return fmt.Errorf("SHARD_STATEMENT_REFUSED: on MySQL, the statement that begins with %q could end the transaction unnoticed, so it was "+
+		"not sent, and the transaction is rolled back; run DDL outside the function, write DELETE instead of TRUNCATE and SELECT instead "+
+		"of DO, or pass the option shardsql.XA() for CALL and other statements that do not commit", word)
+}
+
 // A wrapped connection is one of package shardpgx or shardmysql. It sees all statements, and learns from their contexts which are the
 // fence's. A context passes through every library between the two, and so reaches exactly the connection that runs the statement.
 type roleKey struct{}

@@ -8,7 +8,8 @@ const space = " \t\n\r\f\v"
 type lexer struct {
 	Syntax
 
-	rest string
+	ansiQuotes bool // MySQL's double quotes enclose names
+	rest       string
 }
 
 // next returns the empty string at the end, and only the opening character of quoted text.
@@ -24,7 +25,7 @@ func (l *lexer) next() string {
 	token := l.rest[:length]
 	l.rest = l.rest[length:]
 	switch {
-	case token == "'", token == `"` && l.MySQL:
+	case token == "'", token == `"` && l.MySQL && !l.ansiQuotes:
 		l.skipQuoted(token[0], l.Backslashes)
 	case token == `"`, token == "`" && l.MySQL:
 		l.skipQuoted(token[0], false)

@@ -16,7 +16,7 @@ type Syntax struct {
 }
 
 // Ends reports whether one of the statements in a text commits or rolls back. In PostgreSQL no procedure or trigger can end its caller's
-// transaction, so the result is complete there. MySQL has further ways; see [Syntax.CannotCommit].
+// transaction, so the result is complete there. MySQL has further ways; see [MayEndMySQL].
 func (s Syntax) Ends(text string) bool {
 	l := lexer{Syntax: s, rest: text}
 	inBody := false // of a function, whose END is no commit
@@ -34,17 +34,61 @@ func (s Syntax) Ends(text string) bool {
 	}
 }
 
-// CannotCommit reports whether a text is a single statement that ends a MySQL transaction only by failing. The functions and triggers that
-// such a statement calls may not commit. Any semicolon counts as a separator, so the result does not depend on the session's quoting.
-func (s Syntax) CannotCommit(text string) bool {
-	if strings.Contains(strings.TrimRight(text, ";"+space), ";") {
+// MayEndMySQL returns the first word of a statement that could end a MySQL transaction without an error, or the empty string if a text
+// has none. several says whether the session accepts more than one statement in a text. Where those begin depends on its sql_mode, so
+// the text must then be safe under every mode.
+func MayEndMySQL(text string, several bool) string {
+	for _, quoting := range []lexer{
+		{Syntax: Syntax{MySQL: true, Backslashes: true}},
+		{Syntax: Syntax{MySQL: true, Backslashes: true}, ansiQuotes: true},
+		{Syntax: Syntax{MySQL: true}},
+	} {
+		l := quoting
+		for l.rest = text; l.rest != ""; l.skipStatement() {
+			if first, start := l, l; !start.keepsTransaction() {
+				return first.next()
+			}
+			if !several || !strings.Contains(l.rest, ";") {
+				break
+			}
+		}
+		if !strings.Contains(text, `\`) {
+			break
+		}
+	}
+	return ""
+}
+
+// keepsTransaction knows the statements that end a transaction only by failing. The functions and triggers that they call may not
+// commit. DO is not among them, because MariaDB turns its errors into warnings, even after a rollback.
+func (l *lexer) keepsTransaction() bool {
+	switch {
+	case l.accept("select", "update", "insert", "delete", "replace", "with", "(", "table", "values", "savepoint", "release",
+		"show", "get", "explain", "describe", "desc", ";", ""):
+		return true
+	case l.accept("rollback"):
+		return l.toSavepoint()
+	case l.accept("load"):
+		return l.accept("data", "xml")
+	case l.accept("create", "drop"):
+		return (!l.accept("or") || l.accept("replace")) && l.accept("temporary") && l.accept("table")
+	case l.accept("set"):
+		return l.onlyAssigns()
+	default:
 		return false
 	}
-	l := lexer{Syntax: s, rest: text}
-	if l.accept("rollback") {
-		return l.toSavepoint()
+}
+
+// onlyAssigns follows SET. It looks for autocommit in the text, since that name can be quoted.
+func (l *lexer) onlyAssigns() bool {
+	text := l.rest
+	for !l.accept(";", "") {
+		if l.accept("password", "role", "resource", "statement") {
+			return false
+		}
+		l.next()
 	}
-	return l.accept("select", "update", "insert", "delete", "replace", "with", "(", "do", "show", "savepoint", "release")
+	return !strings.Contains(strings.ToLower(text[:len(text)-len(l.rest)]), "autocommit")
 }
 
 // accept consumes the next token if it is one of the words.
@@ -67,7 +111,7 @@ func (l *lexer) ends() bool {
 	case l.MySQL && l.accept("begin"):
 		return !l.accept("not") // BEGIN NOT ATOMIC is a compound statement
 	case l.MySQL:
-		return l.accept("start", "lock")
+		return l.accept("start", "lock", "xa")
 	case l.accept("prepare"):
 		return l.accept("transaction") && !l.accept("as", "(")
 	default:

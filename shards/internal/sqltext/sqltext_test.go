@@ -45,22 +45,30 @@ func TestEnds(t *testing.T) {
 	}
 }
 
-func TestCannotCommit(t *testing.T) {
-	for _, text := range []string{"-- name: Get :one\nselect 1;\n", "(SELECT 1)", "/* a */ UPDATE t SET n = 1", "ROLLBACK TO s", "SAVEPOINT s"} {
-		assert.True(t, mysql.CannotCommit(text), text)
-	}
+func TestMayEndMySQL(t *testing.T) {
 	for _, text := range []string{
-		"", "ROLLBACK", "CALL p()", "SET autocommit = 1", "DROP TABLE t", "EXECUTE s", `SELECT '\'; COMMIT; -- '`,
-		"/*! CREATE TABLE t */ SELECT 1", "/*M! CREATE TABLE t */ SELECT 1",
+		"", "-- name: Get :one\nselect 1;\n", "(SELECT 1)", "/* a */ UPDATE t SET s = 'a;b'", "SAVEPOINT s; ROLLBACK TO s;; RELEASE SAVEPOINT s",
+		"SET @n = ROW_COUNT(); SELECT @@autocommit, password FROM t", "LOAD DATA LOCAL INFILE 'f' INTO TABLE t",
+		"CREATE OR REPLACE TEMPORARY TABLE t (n INT)", "DROP TEMPORARY TABLE t",
 	} {
-		assert.False(t, mysql.CannotCommit(text), text)
+		assert.Empty(t, MayEndMySQL(text, true), text)
 	}
+	for text, want := range map[string]string{
+		"ROLLBACK": "ROLLBACK", "call p()": "call", "DO f()": "DO", "DROP TABLE t": "DROP", "CREATE TABLE temporary (n INT)": "CREATE",
+		"EXECUTE s": "EXECUTE", "LOAD INDEX INTO CACHE t": "LOAD", "SELECT 1; TRUNCATE t": "TRUNCATE",
+		"SET @n = 1, @@`AutoCommit` = 1": "SET", "SET @n = 1, PASSWORD = ''": "SET", "SET STATEMENT a = 1 FOR DROP TABLE t": "SET",
+		`SELECT '\'; COMMIT; -- '`: "COMMIT", `SELECT '\''; COMMIT`: "COMMIT", `SELECT '\'' AS "\"; COMMIT; -- "'`: "COMMIT",
+		"/*! CREATE TABLE t */ SELECT 1": "/", "/*M! CREATE TABLE t */ SELECT 1": "/",
+	} {
+		assert.Equal(t, want, MayEndMySQL(text, true), text)
+	}
+	assert.Empty(t, MayEndMySQL(`SELECT 'it\'s; fine'`, false))
 }
 
 func FuzzEnds(f *testing.F) {
 	f.Add("'; COMMIT; /* $a$ \\")
 	f.Fuzz(func(t *testing.T, text string) {
-		require.False(t, mysql.Ends(text) && mysql.CannotCommit(text))
+		require.False(t, mysql.Ends(text) && MayEndMySQL(text, true) == "")
 		require.Equal(t, postgres.Ends(text), postgres.Ends("SELECT 1;"+text))
 		for _, syntax := range []Syntax{postgres, {MySQL: true}} {
 			query := "SELECT '" + strings.ReplaceAll(text, "'", "''") + "'"
