@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/jmoiron/sqlx"
-	_ "github.com/lib/pq"
 	"github.com/stretchr/testify/require"
 	"gorm.io/driver/postgres"
 	"gorm.io/gorm"
@@ -36,10 +35,9 @@ func TestArchivers(t *testing.T) {
 	}
 	for name, open := range map[string]func(*testing.T, string) shards.Handler{
 		"pgx": example(false), "gorm": example(true),
-		"gorm with prepared statements":        on(openWrapped, preparedGORM),
-		"gorm with prepared statements and pq": on(openPQ, preparedGORM),
-		"sqlx":                                 on(openWrapped, sqlxArchiver),
-		"sqlx with pq":                         on(openPQ, sqlxArchiver),
+		"gorm with prepared statements": on(openWrapped, preparedGORM),
+		"sqlx":                          on(openWrapped, sqlxArchiver),
+		"sqlc":                          on(openWrapped, sqlcArchiver),
 	} {
 		t.Run(name, func(t *testing.T) { checkArchiver(t, open) })
 	}
@@ -55,13 +53,6 @@ func openWrapped(t *testing.T, url string) *sqlx.DB {
 	db.SetMaxOpenConns(1)
 	t.Cleanup(func() { _ = db.Close() })
 	return sqlx.NewDb(db, "pgx")
-}
-
-func openPQ(t *testing.T, url string) *sqlx.DB {
-	db := sqlx.MustOpen("postgres", url)
-	db.SetMaxOpenConns(1)
-	t.Cleanup(func() { _ = db.Close() })
-	return db
 }
 
 func preparedGORM(t *testing.T, db *sqlx.DB) shards.Handler {
@@ -90,7 +81,7 @@ func sqlxArchiver(_ *testing.T, db *sqlx.DB) shards.Handler {
 
 func checkArchiver(t *testing.T, open func(*testing.T, string) shards.Handler) {
 	url := database.New(t, database.PostgreSQL).URL()
-	db := openPQ(t, url)
+	db := openWrapped(t, url)
 	schema, err := os.ReadFile("schema.sql")
 	require.NoError(t, err)
 	db.MustExec(string(schema))

@@ -89,7 +89,7 @@ func (r Release) Build(ctx context.Context) (string, error) {
 	src := filepath.Join(dir, "src")
 	err = r.Extract(ctx, src)
 	if err == nil {
-		err = compile(ctx, src, "./cmd/weir", binary)
+		err = r.compile(ctx, src, "./cmd/weir", binary)
 	}
 	if err != nil {
 		return "", fmt.Errorf("build release %s: %w", r.Version, err)
@@ -99,6 +99,7 @@ func (r Release) Build(ctx context.Context) (string, error) {
 
 // BuildProgram builds a program of the working tree against the release's libraries. It copies dir, which is relative to the
 // repository's root, into the release's source tree, and compiles the main package pkg there. Nothing is cached.
+// A build tag such as release0.5.0 lets the program adapt to what those libraries lack.
 func (r Release) BuildProgram(ctx context.Context, dir, pkg, binary string) error {
 	root, err := r.repository(ctx)
 	if err != nil {
@@ -112,7 +113,7 @@ func (r Release) BuildProgram(ctx context.Context, dir, pkg, binary string) erro
 	if err := errors.Join(os.RemoveAll(target), os.CopyFS(target, os.DirFS(filepath.Join(root, dir)))); err != nil {
 		return err
 	}
-	return compile(ctx, src, pkg, binary)
+	return r.compile(ctx, src, pkg, binary)
 }
 
 func (r Release) prebuilt(path string) (string, error) {
@@ -176,8 +177,8 @@ func (r Release) Extract(ctx context.Context, src string, paths ...string) error
 }
 
 // compile builds a main package of the source tree src, and removes the tree. The binary appears only when it is complete.
-func compile(ctx context.Context, src, pkg, binary string) error {
-	if _, err := run(ctx, src, "go", "build", "-buildvcs=false", "-o", "program.new", pkg); err != nil {
+func (r Release) compile(ctx context.Context, src, pkg, binary string) error {
+	if _, err := run(ctx, src, "go", "build", "-buildvcs=false", "-tags", "release"+r.Version, "-o", "program.new", pkg); err != nil {
 		return err
 	}
 	return errors.Join(os.Rename(filepath.Join(src, "program.new"), binary), os.RemoveAll(src))

@@ -19,8 +19,6 @@ import (
 
 	"github.com/weir-project/weir/jepsen/database"
 	"github.com/weir-project/weir/shards"
-	"github.com/weir-project/weir/shards/shardmysql"
-	"github.com/weir-project/weir/shards/shardpgx"
 	"github.com/weir-project/weir/shards/shardsql"
 )
 
@@ -61,14 +59,10 @@ type Database struct {
 
 // Open returns a new pool.
 func (d Database) Open() (*sql.DB, error) {
-	switch {
-	case d.File != "":
+	if d.File != "" {
 		return sql.Open("sqlite", "file:"+d.File+"?_pragma=busy_timeout(60000)")
-	case d.Server.Kind == database.MySQL || d.Server.Kind == database.MariaDB:
-		return shardmysql.Open(fmt.Sprintf("%s:%s@tcp(%s)/%s", d.Server.User, d.Server.Password, d.Server.Address(), d.Server.Name))
-	default:
-		return shardpgx.Open(d.Server.URL())
 	}
+	return openServer(d.Server)
 }
 
 // Main runs a worker until the process gets SIGTERM. Its argument is a [Config] in JSON.
