@@ -18,7 +18,7 @@ func standardPool(db *sql.DB) *Pool[*sql.Tx] {
 }
 
 // Adapt fences the transactions of a library that builds on database/sql. begin must begin a transaction in db with the context that
-// it is given, and unwrap returns the *sql.Tx inside it. With sqlx:
+// it is given, and unwrap returns the *sql.Tx inside it. SQLite refuses such a pool. With sqlx:
 //
 //	pool := shardsql.Adapt(db.DB,
 //		func(ctx context.Context) (*sqlx.Tx, error) { return db.BeginTxx(ctx, nil) },

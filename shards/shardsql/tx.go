@@ -16,7 +16,7 @@ var ErrCommitUnknown = sqlfence.ErrCommitUnknown
 var ErrRolledBack = sqlfence.ErrRolledBack
 
 // Do calls fn in a transaction. It commits if fn returns nil and the worker still owns the shard, and otherwise rolls back. fn must
-// close its rows, must not end the transaction, which on MySQL includes running DDL, and must not call this package.
+// close its rows, and must not call this package. A statement that could end the transaction is refused; on MySQL, see [XA].
 //
 // After a serialization failure, a deadlock, a lock timeout or a connection that was lost before the commit, Do calls fn again in a
 // new transaction; see [RetryFor]. Any error but [ErrCommitUnknown] means that nothing was committed. If the ownership has ended, the
@@ -26,9 +26,9 @@ var ErrRolledBack = sqlfence.ErrRolledBack
 // so that the transaction can commit and the successor need not repeat its work. It ends at once at ctx's deadline, and when the
 // ownership is lost. Do returns within the stop grace even if the database does not respond, and may call fn on another goroutine.
 //
-// On a connection of package shardpgx, the database checks the token only with fn's first statement, or else after fn has returned.
+// On PostgreSQL, the database checks the token only with fn's first statement, or else after fn has returned.
 //
-// Do is safe for concurrent use. On a SQLite connection, it sets a busy timeout if there is none, and may replace the commit hook.
+// Do is safe for concurrent use. On a SQLite connection, it sets a busy timeout if there is none, and replaces the commit hook.
 func Do(ctx context.Context, db *sql.DB, s *shards.Shard, fn func(context.Context, *sql.Tx) error, options ...Option) error {
 	return standardPool(db).Do(ctx, s, fn, options...)
 }

@@ -139,7 +139,7 @@ func (s *MySQLSession) Begin(ctx context.Context, w *Watch, options driver.TxOpt
 		return nil
 	}
 	s.xid = "'weir-" + rand.Text() + "'" // all clients of a server share one space of ids
-	return s.exec(ctx, mysqlStartXA+s.xid)
+	return s.execXA(ctx, mysqlStartXA)
 }
 
 func (s *MySQLSession) lockRow(ctx context.Context, w *Watch, begin *driver.TxOptions, hold func() (driver.Rows, error)) error {
@@ -188,25 +188,26 @@ func (s *MySQLSession) Forget() {
 
 // End commits or rolls back, whatever the session's completion_type.
 func (s *MySQLSession) End(ctx context.Context, w *Watch, commit bool) error {
-	xid := s.xid
-	s.xid = ""
-	if xid != "" {
-		// After a rollback that a statement has hidden, only XA END fails. MariaDB would report the commit as a success.
-		if err := s.exec(ctx, mysqlEndXA+xid); err != nil && commit {
-			commit = false
-			_ = w.Fail(fmt.Errorf("%w: %w", ErrRolledBack, err))
-		}
-	}
 	switch {
-	case xid == "" && commit:
+	case s.xid == "" && commit:
 		return s.exec(ctx, mysqlCommit)
-	case xid == "":
+	case s.xid == "":
 		return s.exec(ctx, mysqlRollback)
-	case commit:
-		return s.exec(ctx, mysqlCommitXA+xid+mysqlOnePhase)
-	default:
-		return s.exec(ctx, mysqlRollbackXA+xid)
 	}
+	defer func() { s.xid = "" }()
+	// After a rollback that a statement has hidden, only XA END fails. MariaDB would report the commit as a success.
+	err := s.execXA(ctx, mysqlEndXA)
+	if commit && err == nil {
+		return s.execXA(ctx, mysqlCommitXA)
+	}
+	if commit {
+		_ = w.Fail(fmt.Errorf("%w: %w", ErrRolledBack, err))
+	}
+	return s.execXA(ctx, mysqlRollbackXA)
+}
+
+func (s *MySQLSession) execXA(ctx context.Context, statement string) error {
+	return s.exec(ctx, strings.Replace(statement, "${xid}", s.xid, 1))
 }
 
 // Survives reports whether a transaction certainly continues after an error of the server. InnoDB rolls back as a whole after a deadlock

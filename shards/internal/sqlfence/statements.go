@@ -172,11 +172,10 @@ WHERE table_name = CONVERT(UNHEX(?) USING utf8mb4) COLLATE utf8mb4_bin AND start
 
 	mysqlCommit = `COMMIT AND NO CHAIN NO RELEASE`
 
-	mysqlStartXA    = `XA START `
-	mysqlEndXA      = `XA END `
-	mysqlCommitXA   = `XA COMMIT `
-	mysqlOnePhase   = ` ONE PHASE`
-	mysqlRollbackXA = `XA ROLLBACK `
+	mysqlStartXA    = `XA START ${xid}`
+	mysqlEndXA      = `XA END ${xid}`
+	mysqlCommitXA   = `XA COMMIT ${xid} ONE PHASE`
+	mysqlRollbackXA = `XA ROLLBACK ${xid}`
 
 	mysqlLeaveSession = `SET @weir_locked = RELEASE_LOCK(${lock}), autocommit = 1, autocommit = @weir_autocommit, wait_timeout = @weir_timeout`
 )
