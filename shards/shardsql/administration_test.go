@@ -209,6 +209,7 @@ func TestAClaimSparesAnAdministratorWhoHasChangedTheRow(t *testing.T) {
 	python := newPythonPackage(t, repository).client("psycopg2", "cursor")
 	each(t, []target{postgres15}, func(t *testing.T, r *rig) {
 		stale, owned := r.twoOwners(2)
+		r.parameters = "&default_query_exec_mode=simple_protocol" // so that each request begins with its statement
 		for i, successor := range []client{standard, python} {
 			require.NoError(t, r.write(r.db, stale[i]))
 			administrator, err := r.db.Begin()

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -179,18 +180,15 @@ func TestAReadOnlyTransactionFollowsTheClaimAndCannotWrite(t *testing.T) {
 	each(t, servers, func(t *testing.T, r *rig) {
 		stale, owned := r.twoOwners(1)
 		_, resume := r.pauseInTx(stale[0])
-		var sent []string
-		db := r.intercepted(func(statement string, send func() error) error {
-			sent = append(sent, statement)
-			return send()
-		})
+		var requests atomic.Int64
+		db := r.pausable(func(string) { requests.Add(1) })
 		err := shardsql.Do(t.Context(), db, owned[0], func(_ context.Context, tx *sql.Tx) error { return insert(tx, owned[0]) }, shardsql.ReadOnly())
 		require.Regexp(t, "25006", err)
 		require.Error(t, resume())
 		require.Zero(t, r.writes())
-		sent = nil
-		require.NoError(t, shardsql.Do(t.Context(), db, owned[0], func(context.Context, *sql.Tx) error { return nil }, shardsql.ReadOnly()))
-		require.Equal(t, []string{"BEGIN", "COMMIT"}, sent)
+		requests.Store(0)
+		require.NoError(t, r.once(db, owned[0], statements("SELECT 1"), shardsql.ReadOnly()))
+		require.EqualValues(t, 3, requests.Load(), "BEGIN, the query and COMMIT")
 	})
 }
 

@@ -651,6 +651,16 @@ var catalog = []section{
 			"Run statements only [inside the transaction](shards/python.md#when-a-transaction-ends-early), and let Weir end it.",
 		},
 		{
+			"SHARD_STATEMENT_REFUSED",
+			"A Go function has sent a statement that could end its transaction on MySQL, such as DDL or `CALL`. Nothing was committed.",
+			"Run DDL outside the function. To [call a procedure](shards/sql.md#procedures-on-mysql), pass the option `shardsql.XA()`.",
+		},
+		{
+			"SHARD_CONNECTION_UNSUPPORTED",
+			"A Go worker uses a connection on which a statement could escape the fence.",
+			"[Open the database](shards/sql.md#open-the-database) with the line that the message names.",
+		},
+		{
 			"SHARD_TX_IDLE",
 			"The session ended during a function that ran for longer than the idle timeout.",
 			"Shorten the function, or raise `shardsql.IdleTimeout`.",

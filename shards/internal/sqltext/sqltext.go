@@ -64,7 +64,7 @@ func MayEndMySQL(text string, several bool) string {
 func (l *lexer) keepsTransaction() bool {
 	switch {
 	case l.accept("select", "update", "insert", "delete", "replace", "with", "(", "table", "values", "savepoint", "release",
-		"show", "get", "explain", "describe", "desc", ";", ""):
+		"show", "get", "explain", "describe", "desc", "kill", ";", ""):
 		return true
 	case l.accept("rollback"):
 		return l.toSavepoint()

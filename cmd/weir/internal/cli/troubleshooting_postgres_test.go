@@ -12,6 +12,7 @@ import (
 
 	"github.com/weir-project/weir/jepsen/database"
 	"github.com/weir-project/weir/shards"
+	"github.com/weir-project/weir/shards/shardmysql"
 	"github.com/weir-project/weir/shards/shardpgx"
 	"github.com/weir-project/weir/shards/shardsql"
 	"github.com/weir-project/weir/shards/shardstest"
@@ -21,6 +22,15 @@ func TestReferenceOfTroubleshootingWithPostgreSQL(t *testing.T) {
 	incidents := map[string]func(*stage, *sql.DB){
 		"SHARD_TX_ENDED":       func(s *stage, db *sql.DB) { s.work("w1", polling(db, "COMMIT")) },
 		"SHARD_TX_ROLLED_BACK": func(s *stage, db *sql.DB) { s.work("w1", polling(db, "SELECT 1/0")) },
+		"SHARD_CONNECTION_UNSUPPORTED": func(s *stage, _ *sql.DB) {
+			db := s.closing(database.New(s.t, database.Logical).Open())
+			s.work("w1", polling(db))
+		},
+		"SHARD_STATEMENT_REFUSED": func(s *stage, _ *sql.DB) {
+			at := database.New(s.t, database.MariaDB)
+			db := s.closing(shardmysql.Open(at.User + "@tcp(" + at.Address() + ")/" + at.Name))
+			s.work("w1", polling(db, "TRUNCATE scratch"))
+		},
 		"SHARD_TX_IDLE": func(s *stage, db *sql.DB) {
 			s.work("w1", inShard2(func(ctx context.Context, shard *shards.Shard) error {
 				return shardsql.Do(ctx, db, shard, func(ctx context.Context, tx *sql.Tx) error {
@@ -57,7 +67,7 @@ func TestReferenceOfTroubleshootingWithPostgreSQL(t *testing.T) {
 			s.must("group resume orders")
 		},
 	}
-	for _, code := range postgresIncidents {
+	for _, code := range serverIncidents {
 		t.Run(code, func(t *testing.T) {
 			t.Parallel()
 			db, err := shardpgx.Open(database.New(t, database.Logical).URL())
@@ -70,4 +80,10 @@ func TestReferenceOfTroubleshootingWithPostgreSQL(t *testing.T) {
 			requireOnPage(t, code, s.awaitProblem(code))
 		})
 	}
+}
+
+func (s *stage) closing(db *sql.DB, err error) *sql.DB {
+	require.NoError(s.t, err)
+	s.t.Cleanup(func() { _ = db.Close() })
+	return db
 }

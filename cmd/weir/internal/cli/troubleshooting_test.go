@@ -372,10 +372,13 @@ var problemIncidents = map[string]func(*stage){
 	"SHARD_CURSOR_UNSAFE":  func(s *stage) { s.work("w1", consuming(s.withEvents(s.sqlite(), "INTEGER"))) },
 }
 
-// postgresIncidents are staged in real time, by a test with the tag full. pythonIncidents are not checked here.
+// serverIncidents are staged in real time, by a test with the tag full. pythonIncidents are not checked here.
 var (
-	postgresIncidents = []string{"SHARD_CLAIM_BLOCKED", "SHARD_COMMIT_UNKNOWN", "SHARD_CURSOR_BLOCKED", "SHARD_TX_ENDED", "SHARD_TX_IDLE", "SHARD_TX_ROLLED_BACK"}
-	pythonIncidents   = []string{"SHARD_ERRORS_CAUGHT"}
+	serverIncidents = []string{
+		"SHARD_CLAIM_BLOCKED", "SHARD_COMMIT_UNKNOWN", "SHARD_CONNECTION_UNSUPPORTED", "SHARD_CURSOR_BLOCKED", "SHARD_STATEMENT_REFUSED",
+		"SHARD_TX_ENDED", "SHARD_TX_IDLE", "SHARD_TX_ROLLED_BACK",
+	}
+	pythonIncidents = []string{"SHARD_ERRORS_CAUGHT"}
 )
 
 // await runs a command until its output has a match.
@@ -448,7 +451,7 @@ func TestReferenceOfTroubleshooting(t *testing.T) {
 
 // A status links to the entry of its reason code, so a new code needs one.
 func TestEveryConcernOfAGroupHasAnEntry(t *testing.T) {
-	staged := slices.Concat(slices.Collect(maps.Keys(concernIncidents)), slices.Collect(maps.Keys(problemIncidents)), postgresIncidents, pythonIncidents)
+	staged := slices.Concat(slices.Collect(maps.Keys(concernIncidents)), slices.Collect(maps.Keys(problemIncidents)), serverIncidents, pythonIncidents)
 	find := func(pattern, files string) (codes []string) {
 		paths, err := filepath.Glob(files)
 		require.NoError(t, err)
