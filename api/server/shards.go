@@ -13,6 +13,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/core/shardkey"
+	"github.com/weir-project/weir/internal/groups/grouphealth"
 )
 
 // ListShards implements weir.v1.
@@ -108,7 +109,7 @@ func (s *Server) addProgress(shard *weirv1.Shard, d fsm.Dispatcher) {
 	if p.HasShardLag {
 		shard.LagMs = new(p.ShardLagMS)
 	}
-	if shard.GetReason() == "" {
+	if shard.GetReason() == "" || p.StallReason == grouphealth.ReasonShardSaving {
 		render.SetProblem(shard, p.StallReason, p.StallDetail)
 	}
 }

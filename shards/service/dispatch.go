@@ -13,6 +13,8 @@ type dispatch struct {
 	forwarder *forwarder
 	// nests is set once this worker has received a call from within a request, which may be that of another group.
 	nests atomic.Bool
+	// writesBehind has as its keys each *Keyed without Evict in which the application has looked for keys to save.
+	writesBehind sync.Map
 
 	mu         sync.RWMutex
 	ownerships shardkey.Index[*ownership]

@@ -53,7 +53,7 @@ const exclusive = math.MaxInt32
 // error that matches [ErrReload] or shardsql.ErrCommitUnknown.
 func (k *Keyed[V]) Do(ctx context.Context, key string, f func(ctx context.Context, state V) error) error {
 	return k.use(ctx, key, func(ctx context.Context, table *keyTable[V], e *keyEntry[V]) error {
-		if k.Evict == nil && table.writesBehind.Load() {
+		if _, unsafe := table.ownership.dispatch.writesBehind.Load(k); unsafe {
 			return fmt.Errorf("%w: %w", ErrNotExecuted, errNoEvict)
 		}
 		if e.refusal != nil && hasCaller(ctx) {
@@ -73,9 +73,10 @@ func (k *Keyed[V]) Unsaved(ctx context.Context) (keys []string) {
 	if r == nil {
 		panic(errNoShard)
 	}
-	table := k.tableOf(r.ownership)
-	table.writesBehind.Store(true)
-	for _, e := range table.loadedEntries() {
+	if k.Evict == nil {
+		r.ownership.dispatch.writesBehind.Store(k, nil)
+	}
+	for _, e := range k.tableOf(r.ownership).loadedEntries() {
 		if e.unsaved.Load() {
 			keys = append(keys, e.key)
 		}

@@ -19,8 +19,6 @@ type keyTable[V any] struct {
 
 	ownership *ownership
 	crowded   chan struct{} // signalled when there are more than MaxKeys entries
-	// writesBehind is set once the application has looked for keys to save.
-	writesBehind atomic.Bool
 
 	mu      sync.Mutex
 	entries map[string]*keyEntry[V]

@@ -68,7 +68,7 @@ func TestAStopWaitsForTheStoreAndSaysSo(t *testing.T) {
 				require.Equal(t, 1, c.storedAt("k"))
 				await()
 				require.NotContains(t, w.concerns(), "FLUSH_FAILED")
-				require.NotContains(t, w.concerns(), "SHARD_STALLED")
+				require.NotContains(t, w.concerns(), "SHARD_SAVING")
 			})
 		})
 	}
@@ -98,19 +98,31 @@ func TestSaveIsRepeatedAndCanCommitLongAfterTheStopGrace(t *testing.T) {
 	})
 }
 
-func TestAPausedGroupSavesToo(t *testing.T) {
-	inWorldOf(t, "http", 1, func(t *testing.T, w *world) {
-		c := w.counters()
-		require.Equal(t, "200 1", w.text(w.start("a"), "key=k", nil))
-		c.broken.Store(true)
-		_, err := weirv1.NewGroupsClient(w.Client()).PauseGroup(t.Context(), &weirv1.PauseGroupRequest{Name: "g"})
-		require.NoError(t, err)
-		time.Sleep(longOutage)
-		require.Contains(t, fmt.Sprint(w.group().GetConcerns()), "SHARD_SAVING")
-		c.broken.Store(false)
-		time.Sleep(time.Second)
-		require.Equal(t, 1, c.storedAt("k"))
-	})
+func TestAShardThatIsNotMeantToRunSavesTooAndSaysSo(t *testing.T) {
+	for name, stop := range map[string]func(context.Context, weirv1.GroupsClient) (any, error){
+		"paused": func(ctx context.Context, groups weirv1.GroupsClient) (any, error) {
+			return groups.PauseGroup(ctx, &weirv1.PauseGroupRequest{Name: "g"})
+		},
+		"parked": func(ctx context.Context, groups weirv1.GroupsClient) (any, error) {
+			return groups.ChangeShards(ctx, &weirv1.ChangeShardsRequest{Group: "g", Park: []string{"0"}})
+		},
+		"removed": func(ctx context.Context, groups weirv1.GroupsClient) (any, error) {
+			return groups.RemoveGroup(ctx, &weirv1.RemoveGroupRequest{Name: "g"})
+		},
+	} {
+		inWorldOf(t, "http", 1, func(t *testing.T, w *world) {
+			c := w.counters()
+			require.Equal(t, "200 1", w.text(w.start("a"), "key=k", nil))
+			c.broken.Store(true)
+			_, err := stop(t.Context(), weirv1.NewGroupsClient(w.Client()))
+			require.NoError(t, err)
+			time.Sleep(10 * time.Second)
+			require.Contains(t, w.concerns(), "SHARD_SAVING", name)
+			c.broken.Store(false)
+			time.Sleep(time.Second)
+			require.Equal(t, 1, c.storedAt("k"), name)
+		})
+	}
 }
 
 func TestSavingEndsWithTheLeaseAndIsReportedAsALoss(t *testing.T) {

@@ -587,7 +587,7 @@ var catalog = []section{
 		{
 			"GROUP_HAS_WORKERS",
 			"A warning that a removed group still has live workers. One that restarts with a count creates the group again.",
-			"Stop the workers, and whatever restarts them.",
+			"Shut the workers down, and stop whatever restarts them.",
 		},
 		{
 			"SHARD_COUNT_MISMATCH",

@@ -29,7 +29,7 @@ const (
 // findings describes a group's problems. A group's name never needs quoting in a command.
 func (e *Evaluator) findings(c *census) []Finding {
 	if e.group.Status == fsm.ChangefeedIsPaused {
-		return e.pausedFindings(c)
+		return []Finding{e.paused()}
 	}
 	var all []Finding
 	add := func(f Finding, escalateAfterMS uint64) { all = append(all, e.escalate(f, escalateAfterMS)) }
@@ -69,9 +69,6 @@ func (e *Evaluator) findings(c *census) []Finding {
 	for _, f := range e.unserved() {
 		add(f, patienceMS)
 	}
-	if f, found := e.failedFlush(); found {
-		add(f, 0)
-	}
 	switch {
 	case doubtsIsolation:
 	case isCrashing:
@@ -100,19 +97,6 @@ func (e *Evaluator) escalate(f Finding, afterMS uint64) Finding {
 	}
 	f.NeedsAction = f.NeedsAction || (afterMS > 0 && e.meta.TimeMS-f.SinceMS >= afterMS)
 	return f
-}
-
-// pausedFindings leaves out the shards that do not work, as none should. State that is not saved yet, or was lost, still matters.
-func (e *Evaluator) pausedFindings(c *census) (all []Finding) {
-	if c.stalled.count > 0 {
-		f := e.stalled(c)
-		f.Shard = c.stalled.table.Name
-		all = append(all, e.escalate(f, patienceMS))
-	}
-	if f, found := e.failedFlush(); found {
-		all = append(all, e.escalate(f, 0))
-	}
-	return append(all, e.paused())
 }
 
 func (e *Evaluator) paused() Finding {
@@ -256,7 +240,7 @@ func (e *Evaluator) stalled(c *census) Finding {
 
 func stallAdvice(reason string) string {
 	switch reason {
-	case "SHARD_TX_FAILING", "SHARD_LAGGING", "SHARD_LAG_UNKNOWN", reasonSaving:
+	case "SHARD_TX_FAILING", "SHARD_LAGGING", "SHARD_LAG_UNKNOWN":
 		return errorcodes.Explain(reason, advice.Message{}).NextStep
 	case "SHARD_TX_ENDED":
 		return "Fix that write, and repeat those that were rejected. This report ends with a restart of the shard, or ten minutes after the last."

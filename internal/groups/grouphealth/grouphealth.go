@@ -128,13 +128,13 @@ func (e *Evaluator) Evaluate() Health {
 	c := e.count()
 	h := Health{
 		Shards: c.shards, Running: c.working, Workers: e.countWorkers((*worker).heard),
-		Parked: c.parked.count, Failing: c.failing.count + c.quarantined, Unowned: c.unowned.count + c.excess.count, Stalled: c.stalled.count,
+		Parked: c.parked.count, Failing: c.failing.count + c.quarantined, Unowned: c.unowned.count + c.excess.count, Stalled: c.stalled.count + c.saving,
 		Idle: e.idleWorkers(),
 	}
 	h.WatchedBy, h.Unwatched = e.watchers()
 	lag, awaitsLag := c.groupLag(h.WatchedBy)
 	h.Lag = lag
-	h.Findings = e.withRejections(slices.Concat(e.findings(&c), e.Stragglers(), e.ineligibleWorkers()))
+	h.Findings = e.withRejections(slices.Concat(e.unsavedState(), e.findings(&c), e.Stragglers(), e.ineligibleWorkers()))
 	switch {
 	case e.group.Status == fsm.ChangefeedIsRemoving:
 		h.State = Removing

@@ -30,6 +30,7 @@ type census struct {
 	// These shards are not working. The excess ones wait for a worker with room.
 	parked, failing, unowned, excess, stalled tally
 	quarantined                               int              // the isolated shards that are not working
+	saving                                    int              // the stalled shards that have a finding of their own
 	stall                                     session.Progress // the report of the shard that has been stalled longest
 	// These may be working at the moment.
 	isolated, restarting tally
@@ -116,7 +117,7 @@ func (e *Evaluator) count() (c census) {
 		switch {
 		case t.IsParked():
 			c.parked.add(t, row, row.PhaseMS)
-		case e.group.Status != fsm.ChangefeedRunning && !e.isSaving(row, &report):
+		case e.group.Status != fsm.ChangefeedRunning:
 		case e.awaited(row.Incarnation):
 			c.awaited++
 			if row.HasRun {
@@ -141,11 +142,6 @@ func (e *Evaluator) count() (c census) {
 		c.restarting = c.failedOnce
 	}
 	return c
-}
-
-// isSaving reports whether a shard's stop waits for its store. That matters even in a paused group, whose workers look safe to kill.
-func (e *Evaluator) isSaving(row fsm.Dispatcher, report *session.Progress) bool {
-	return report.StallReason == reasonSaving && e.heard(row.Incarnation)
 }
 
 func (e *Evaluator) countStrikes(c *census, t fsm.Table, row fsm.Dispatcher, crashes *crashpolicy.Shard) {
@@ -199,6 +195,8 @@ func (e *Evaluator) countIdle(c *census, t fsm.Table, row fsm.Dispatcher, full b
 		c.unowned.add(t, row, e.before(w.Silence))
 	case w == nil && row.Phase != fsm.Absent: // its worker is fenced
 		c.unowned.add(t, row, e.meta.TimeMS)
+	case progress.StallReason == ReasonShardSaving:
+		c.saving++
 	case progress.Stalled():
 		c.stalled.add(t, row, e.before(time.Duration(progress.StateAgeMS)*time.Millisecond))
 		if c.stalled.row.ID == row.ID {

@@ -23,7 +23,7 @@ import (
 )
 
 type debugGroup struct {
-	Bundle debugBundle `cmd:"" help:"Collect the cluster's status, and optionally metrics, profiles, settings and logs, into an archive without secrets."`
+	Bundle debugBundle `cmd:"" help:"Collect the cluster's status, and optionally metrics, profiles, settings and logs, into an archive, without passwords and keys."`
 }
 
 type debugBundle struct {
@@ -75,7 +75,10 @@ func (c *debugBundle) Run(x *call) error {
 	if len(b.row.Missing) > 0 {
 		x.note("weir: could not collect %s; errors.txt in the archive has the causes", strings.Join(b.row.Missing, ", "))
 	}
-	return x.printLine("Wrote %d files to %s. Passwords, keys and the messages of workers are removed, but names of hosts and tables are not,\n"+
+	if len(c.Log) > 0 {
+		x.note("weir: the log of a worker keeps the application's messages and output, in which Weir cannot recognize secrets")
+	}
+	return x.printLine("Wrote %d files to %s. Passwords, keys and the cluster's copies of workers' messages are removed, but names of hosts and tables are not,\n"+
 		"and the errors of changefeeds may quote rows. Read the files before you share them.", b.row.Files, c.File)
 }
 

@@ -239,6 +239,6 @@ func (x *call) liveWorkers(ctx context.Context, group string) []*weirv1.Problem 
 	return []*weirv1.Problem{{
 		Reason: "GROUP_HAS_WORKERS", Severity: weirv1.ProblemSeverity_PROBLEM_SEVERITY_WARNING,
 		Detail: fmt.Sprintf("group %s still has %s, and a worker that restarts with a count creates the group again", group, count(live, "live worker")),
-		Remedy: "stop the workers, and whatever restarts them",
+		Remedy: "shut the workers down, and stop whatever restarts them",
 	}}
 }

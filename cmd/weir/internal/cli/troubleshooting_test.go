@@ -276,6 +276,12 @@ var concernIncidents = map[string]func(*stage){
 	"REQUESTS_FAILING": func(s *stage) {
 		s.serve("w1", service.Config[int]{}, func(*service.Service[int], *http.Request) int { return http.StatusInternalServerError })
 	},
+	"SHARD_SAVING": func(s *stage) {
+		s.serve("w1", service.Config[int]{Save: func(_ context.Context, o *service.Owned[int]) error {
+			return map[string]error{"2": s.outage()}[o.Name()]
+		}}, nil)
+		s.must("group pause orders")
+	},
 	"FLUSH_FAILED": func(s *stage) {
 		db := s.sqlite()
 		s.serve("w1", service.Config[int]{Save: func(ctx context.Context, o *service.Owned[int]) error {
@@ -326,10 +332,6 @@ var problemIncidents = map[string]func(*stage){
 			_ = keys.Do(r.Context(), r.URL.Path, func(context.Context, int) error { return nil })
 			return http.StatusOK
 		})
-	},
-	"SHARD_SAVING": func(s *stage) {
-		s.serve("w1", service.Config[int]{Save: func(context.Context, *service.Owned[int]) error { return s.outage() }}, nil)
-		s.must("group pause orders")
 	},
 	"SHARD_DATABASE_WAIT": func(s *stage) {
 		db := s.sqlite()
