@@ -20,10 +20,6 @@ type fenceCase struct {
 	first event
 	// want matches the errors of both, to show that the injection works.
 	want string
-	// commitsEarly selects the setups in which the event commits the first row. The fence can then only keep that from being stale.
-	commitsEarly func(setup) bool
-	// unnoticed is set if Python cannot see that commit, and so runs the later statements.
-	unnoticed bool
 	// rewinds is set for a rollback after which a library starts over, so that only the second row commits.
 	rewinds bool
 
@@ -119,10 +115,10 @@ var fenceCases = []fenceCase{
 	{name: "ROLLBACK in a script", where: setup.isPostgres, event: statements("SELECT ';'; ROLLBACK; " + writeRow)},
 	{name: "chain", where: onServer, event: statements("ROLLBACK AND CHAIN", writeRow, "COMMIT")},
 	{name: "BEGIN", where: setup.isMySQL, event: statements("BEGIN")},
-	{name: "DDL", where: setup.isMySQL, commitsEarly: inPython, event: statements("DROP TABLE IF EXISTS missing")},
-	{name: "failed DDL", where: setup.isMySQL, want: "1051|1399|SHARD_STATEMENT_REFUSED", commitsEarly: inPython, event: statements("DROP TABLE missing")},
-	{name: "procedure", where: setup.isMySQL, commitsEarly: inPython, unnoticed: true, event: statements("CALL begin_again()")},
-	{name: "SET autocommit", where: setup.isMySQL, commitsEarly: inPython, event: statements("SET autocommit = 1")},
+	{name: "DDL", where: setup.isMySQL, event: statements("DROP TABLE IF EXISTS missing")},
+	{name: "failed DDL", where: setup.isMySQL, want: "1399|SHARD_STATEMENT_REFUSED", event: statements("DROP TABLE missing")},
+	{name: "procedure", where: setup.isMySQL, event: statements("CALL begin_again()")},
+	{name: "SET autocommit", where: setup.isMySQL, event: statements("SET autocommit = 1")},
 
 	// The application ends it through the driver.
 	{name: "commit method", event: calls("commit")},

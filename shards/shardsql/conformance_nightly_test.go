@@ -91,7 +91,7 @@ func TestEverySetupOfParallelOwnersBeforeRelease030(t *testing.T) {
 	var running sync.WaitGroup // the cases mostly wait
 	for _, on := range variations() {
 		for _, own := range on.ownClients(python) {
-			if !(setup{on, own}).sharesRow() {
+			if !on.isMySQL() {
 				continue
 			}
 			running.Go(func() {

@@ -99,16 +99,12 @@ func checkCase(t *testing.T, s setup, c fenceCase) {
 	if c.rewinds && inSQLAlchemy(s) {
 		complete = 1
 	}
-	commitsEarly := c.commitsEarly != nil && c.commitsEarly(s)
 	for o := range pauseEverywhere(t, s, c) {
 		require.False(t, o.isStale(), "stale write: %v", o)
 		switch {
-		case commitsEarly && !c.unnoticed:
-			require.Error(t, o.err, "%v", o)
-			require.LessOrEqual(t, o.written, 1, "a statement has followed the end of the transaction: %v", o)
 		case o.err == nil:
 			require.Equal(t, complete, o.written, "a part of a transaction is missing: %v", o)
-		case !commitsEarly && !o.isUnknown():
+		case !o.isUnknown():
 			require.Zero(t, o.written, "a failed transaction has written: %v", o)
 		}
 		if o.paused == "" {

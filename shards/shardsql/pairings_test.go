@@ -43,9 +43,6 @@ func (on target) ownClients(python client) []client {
 	return []client{standard, python}
 }
 
-// sharesRow reports whether the transactions only lock the owner row, and do not write their session there.
-func (s setup) sharesRow() bool { return s.isMySQL() && (s.parallel || !inPython(s)) }
-
 func (on target) pythonDriver() string {
 	if on.isMySQL() {
 		return "pymysql"
@@ -64,7 +61,7 @@ func pairReleases(t *testing.T, list ...target) {
 		for _, own := range on.ownClients(current.client(on.pythonDriver(), "cursor")) {
 			pair(t, setup{on, own}, []fenceCase{
 				{name: "from 0.3.0", stale: &release030},
-				{name: "by 0.3.0", successor: &release030, where: func(s setup) bool { return !s.sharesRow() }}, // see outwaitedByRelease030
+				{name: "by 0.3.0", successor: &release030, where: func(s setup) bool { return !s.isMySQL() }}, // see outwaitedByRelease030
 				{name: "from 0.4.0", stale: &release040},
 				{name: "by 0.4.0", successor: &release040},
 				{name: "by 0.4.0 with a new count", successor: &release040, newCount: true},
