@@ -177,7 +177,6 @@ func TestXARunsProceduresAndCommitsAllOrNothing(t *testing.T) {
 		r.createAccounts()
 		r.exec("CREATE PROCEDURE put() INSERT INTO writes VALUES (0)")
 		r.exec("CREATE PROCEDURE escapes() BEGIN COMMIT; INSERT INTO writes VALUES (0); END")
-		r.exec("CREATE PROCEDURE hides() BEGIN DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END; " + lockSecond + "; END")
 		r.exec("CREATE PROCEDURE sets() BEGIN DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END; SET autocommit = 1; END")
 		owned, _ := r.own("w", 1)
 		db, s, xa := r.pool(1), owned[0], shardsql.XA()
@@ -187,12 +186,6 @@ func TestXARunsProceduresAndCommitsAllOrNothing(t *testing.T) {
 		require.ErrorContains(t, r.once(db, s, statements("CALL escapes()"), xa, shardsql.ReadOnly()), "1399")
 		require.ErrorContains(t, r.once(db, s, statements("CALL put()"), xa, shardsql.ReadOnly()), "25006")
 		require.ErrorContains(t, r.once(db, s, statements("CALL escapes()"), shardsql.ReadOnly()), "SHARD_STATEMENT_REFUSED")
-		require.ErrorIs(t, r.once(db, s, func(r *rig, tx fencedTx) error {
-			other := r.rival()
-			_ = statements(writeRow, lockFirst)(r, tx)
-			done := async(func() error { return errors.Join(statements(lockFirst).in(r, other), other.Rollback()) })
-			return errors.Join(tx.exec("CALL hides()"), <-done)
-		}, xa), shardsql.ErrRolledBack)
 		_ = r.once(db, s, statements("CALL sets()"), xa) // the next transaction finds the session as this one has left it
 		require.ErrorIs(t, r.once(db, s, sequence(statements(writeRow), fail)), assert.AnError)
 		require.Zero(t, r.writes())
@@ -222,6 +215,39 @@ func TestXARunsProceduresAndCommitsAllOrNothing(t *testing.T) {
 		writers.Wait()
 		require.Equal(t, 204, r.writes())
 	})
+}
+
+func TestXANoticesARollbackThatAProcedureHides(t *testing.T) {
+	for _, on := range []target{mysql8, mariadb} {
+		t.Run(on.name, func(t *testing.T) {
+			t.Parallel()
+			r := newRigFor(t, on, fenceCase{serverFlag: "--innodb-rollback-on-timeout"})
+			r.exec("CREATE PROCEDURE hides() BEGIN DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END; " + lockSecond + "; " +
+				"INSERT INTO writes VALUES (0); END")
+			owned, _ := r.own("w", 1)
+			events := map[string]event{
+				"deadlock": func(r *rig, tx fencedTx) error {
+					other := r.rival()
+					_ = tx.exec(lockFirst)
+					done := async(func() error { return errors.Join(statements(lockFirst).in(r, other), other.Rollback()) })
+					return errors.Join(tx.exec("CALL hides()"), <-done)
+				},
+				"timeout": sequence(statements("SET innodb_lock_wait_timeout = 1"), whileLocked("CALL hides()")),
+			}
+			if on.kind == mariadb.kind {
+				events["snapshot"] = func(r *rig, tx fencedTx) error {
+					_ = statements("SET innodb_snapshot_isolation = ON", "SELECT count(*) FROM accounts")(r, tx)
+					r.exec(lockSecond)
+					return tx.exec("CALL hides()")
+				}
+			}
+			for name, e := range events {
+				err := r.once(r.pool(1), owned[0], sequence(statements(writeRow), e), shardsql.XA())
+				require.ErrorIs(t, err, shardsql.ErrRolledBack, name)
+				require.Zero(t, r.writes(), name)
+			}
+		})
+	}
 }
 
 func TestAClaimEndsWhateverItsQueriesReturn(t *testing.T) {
