@@ -130,6 +130,15 @@ def test_a_deadlock_inside_a_savepoint_of_django(store, alias):
             cursor.execute(store.insert(2))
 
 
+def test_django_cannot_end_the_transaction(store, alias):
+    with pytest.raises(KeyError), weir.django.Database(alias).transaction(store.shard(1)) as cursor:
+        cursor.execute(store.insert(1))
+        for end in (partial(django.db.transaction.set_autocommit, True), django.db.transaction.commit):
+            pytest.raises(django.db.transaction.TransactionManagementError, end, alias)
+        raise KeyError
+    assert store.values() == []
+
+
 def test_a_session_continues_after_a_deadlock_and_its_rollback(store):
     store.plain(store.insert(1))
     engine = engine_for("pymysql", store.connect)
@@ -236,3 +245,14 @@ def test_only_a_lost_commit_has_an_unknown_outcome(store, start, outcome):
         pytest.raises(CommitUnknown, write)
     assert store.values() == (outcome or [1])
     assert not store.lost.open
+
+
+def test_a_session_gives_up_a_connection_that_may_still_have_the_settings_of_the_fence(store):
+    store.lost = None
+    engine = engine_for("pymysql", partial(losing_response, store, "SET @weir_locked"))
+    with pytest.raises(pymysql.InterfaceError), weir.sqlalchemy.Database(engine).session(store.shard(1)) as session:
+        for value in (1, 2):
+            session.execute(sqlalchemy.text(store.insert(value)))
+            session.commit()
+    engine.dispose()
+    assert (store.values(), store.lost.open) == ([1], False)

@@ -374,6 +374,8 @@ class MySQL(Link):
             yield
 
     def hold(self, idle: float) -> bool:
+        if self.is_dirty:  # a session's previous transaction has failed to leave, so the next statement must fail
+            self.connection.close()
         self.is_dirty = True
         self._values["xid"] = f"'weir-{secrets.token_hex(16)}'"  # it must be unique in the whole server
         try:
