@@ -63,3 +63,19 @@ CREATE FUNCTION relay(batch jsonb, shard_number int, shard_count int) RETURNS js
 	SELECT coalesce(jsonb_agg(next), '[]')
 	FROM (SELECT id, key, pg_postmaster_start_time() AS server FROM outbox WHERE key % shard_count = shard_number ORDER BY id LIMIT 200) next;
 $$;
+
+-- The events of the workload shard-faults, which its owners read with a cursor. A late one has committed after a higher id of its shard.
+CREATE TABLE events (id bigserial PRIMARY KEY, shard int, late boolean);
+CREATE INDEX ON events (shard, id);
+CREATE TABLE handled (id bigint, worker text);
+-- A row for each batch that the cursor has held back.
+CREATE TABLE waits (worker text);
+
+CREATE FUNCTION next_events(number int, after bigint) RETURNS bigint[] LANGUAGE sql AS $$
+	SELECT ARRAY(SELECT id FROM events WHERE shard = number AND id > after ORDER BY id LIMIT 200)
+$$;
+
+CREATE FUNCTION handle(worker text, taken bigint[], held_back boolean) RETURNS void LANGUAGE sql AS $$
+	INSERT INTO handled SELECT unnest(taken), worker;
+	INSERT INTO waits SELECT worker WHERE held_back;
+$$;

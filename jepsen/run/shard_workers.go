@@ -38,13 +38,15 @@ type shardSetup struct {
 	keys     int
 	resizes  bool
 	failsafe bool
+	// consumes adds a cursor; see shard_cursor.go.
+	consumes bool
 	// unfenced selects the second kind of control run; see shard_unfenced.go.
 	unfenced bool
 }
 
 var (
 	mixedWorkers = &shardSetup{
-		name: "shard-faults", keys: shardCount,
+		name: "shard-faults", keys: shardCount, consumes: true,
 		does: "Go workers, Python workers and weir run share a shard group and write to PostgreSQL, through faults and a restore",
 		kindOf: map[string]workerKind{
 			"n1": goWorker, "n2": goWorker, "n3": pythonWorker, "n4": pythonWorker, "n5": wrappedWorker, "n6": wrappedWorker,
@@ -87,6 +89,9 @@ func (u *shardSetup) installWorkers(ctx context.Context, o *Options, cfg *cluste
 	flags := []string{"--group", shardGroup, "--lease-ms", strconv.FormatInt(shardLease.Milliseconds(), 10)}
 	if u.failsafe {
 		flags = append(flags, "--failsafe")
+	}
+	if u.consumes {
+		flags = append(flags, "--consume")
 	}
 	if u.unfenced {
 		tags = "weirunfenced"

@@ -132,14 +132,14 @@ func (f *shardFaults) startStore(ctx context.Context) (url string, err error) {
 	return f.Reach(f.store.at.URL())
 }
 
-// Load moves shards, and samples what Weir says about them. The workers generate the writes.
+// Load moves shards, and samples what Weir says about them. The workers generate the writes, apart from events.
 func (f *shardFaults) Load(ctx context.Context) error {
 	r := rand.New(rand.NewPCG(f.Seed, 0x54a2d))
 	moves := every(700*time.Millisecond, func(ctx context.Context) { f.move(ctx, r) })
 	if f.resizes { // the metrics count shards, and do not say how many keys those have
 		return concurrently(ctx, append(f.resizeTasks(), moves, f.sampler.repeat(f.sampleByKey))...)
 	}
-	return concurrently(ctx, f.sampler.run, moves)
+	return concurrently(ctx, append(f.producerTasks(), f.sampler.run, moves)...)
 }
 
 func (f *shardFaults) shards(ctx context.Context) ([]*weirv1.Shard, error) {
@@ -237,7 +237,7 @@ func (f *shardFaults) Settle(ctx context.Context) error {
 	if err := f.awaitEmptyOutbox(ctx); err != nil {
 		f.summary.violate("the outbox was not relayed after the faults: %v", err)
 	}
-	return ctx.Err()
+	return errors.Join(f.catchUp(ctx), ctx.Err())
 }
 
 // Collect has nothing to add, because the workers write until the cluster stops.
@@ -252,5 +252,6 @@ func (f *shardFaults) verify(ctx context.Context, _ *evidence.Agents) error {
 	return errors.Join(
 		jsonfile.WriteLines(f.path(commitsFile), writes), jsonfile.Write(f.path(windowsFile), f.windows),
 		jsonfile.WriteLines(f.path(reportsFile), f.sampler.reports), f.saveDeliveries(ctx), jsonfile.WriteLines(f.path(failoversFile), f.failovers),
+		f.saveEvents(ctx),
 	)
 }

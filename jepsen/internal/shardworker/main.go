@@ -2,7 +2,8 @@
 // `weir run`, the command for one shard. It writes to PostgreSQL without a break, and records each write in a ledger like that of an agent.
 //
 // It runs in the directory of the run. The harness provides the file database.url there, NAME.broken while the worker is to
-// fail all its shards, and the file flaky while all workers are to fail some writes at random.
+// fail all its shards, the file flaky while all workers are to fail some writes at random, and the file catch-up once all new owners
+// are to consume events.
 package main
 
 import (
@@ -38,6 +39,7 @@ var (
 	leaseMS  = flag.Int("lease-ms", 0, "the lease")
 	control  = flag.Bool("control", false, "write the shards with even numbers without checking tokens")
 	outbox   = flag.Int("outbox", 0, "relay the outbox in a resizable group, and create that with this count")
+	consumes = flag.Bool("consume", false, "let some owners read the table events with a cursor")
 	warms    = flag.Bool("warm-up", false, "warm up before owning a shard")
 	failsafe = flag.Bool("failsafe", false, "keep working without the cluster")
 

@@ -28,15 +28,15 @@ type owner struct {
 	batch, nextBatch string
 }
 
-// work writes in one of the two ways that the manual recommends, Do and Poll, unless the owner does not use package shardsql.
+// work writes in one of the ways that the manual recommends, Do, Poll and Consume, unless the owner does not use package shardsql.
 func (o *owner) work(ctx context.Context) error {
 	db, err := awaitDatabase(ctx)
 	if err != nil {
 		return err
 	}
 	ledger := newLedger(o)
-	if o.usesShardSQL() && o.token%2 == 0 {
-		return o.poll(ctx, ledger, db)
+	if consumes := o.consumes(); o.usesShardSQL() && (consumes || o.token%2 == 0) {
+		return o.poll(ctx, ledger, db, consumes)
 	}
 	for left := writesAfterStop; left > 0 && err == nil; {
 		if ctx.Err() != nil {
@@ -53,6 +53,13 @@ func (o *owner) checksTokens() bool {
 }
 
 func (o *owner) usesShardSQL() bool { return o.handle != nil && o.checksTokens() }
+
+// consumes chooses two thirds of the owners that would otherwise poll.
+func (o *owner) consumes() bool {
+	_, err := os.Stat("catch-up")
+	chosen := o.token%2 == 0 && o.token%3 != 0
+	return *consumes && (chosen || err == nil)
+}
 
 func (o *owner) write(ctx context.Context, db *sql.DB) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), writeTimeout)
@@ -87,7 +94,7 @@ func (o *owner) writeDirectly(ctx context.Context, db *sql.DB) error {
 }
 
 // poll records each write from the previous commit to its own. Poll does not tell its caller of a commit, so the transactions do.
-func (o *owner) poll(ctx context.Context, ledger *ledger, db database) error {
+func (o *owner) poll(ctx context.Context, ledger *ledger, db database, consumes bool) error {
 	committed := func() {
 		o.batch = o.nextBatch
 		ledger.finish(nil)
@@ -100,17 +107,44 @@ func (o *owner) poll(ctx context.Context, ledger *ledger, db database) error {
 	if err := ledger.begin(); err != nil {
 		return err
 	}
-	err := pool.Poll(ctx, o.handle, func(ctx context.Context, tx reportingTx) (int, error) {
+	write := func(ctx context.Context, tx reportingTx) (int, error) {
 		return 1, o.transact(func(result any, query string, args ...any) error {
 			return tx.QueryRow(ctx, query, args...).Scan(result)
 		})
-	})
+	}
+	var err error
+	if consumes {
+		err = o.consume(ctx, pool, write)
+	} else {
+		err = pool.Poll(ctx, o.handle, write)
+	}
 	if err == nil {
 		ledger.finish(errStopped)
 		return nil
 	}
 	ledger.finish(err)
 	return err
+}
+
+// consume writes in every transaction, with or without events, and so hardly pauses.
+func (o *owner) consume(ctx context.Context, pool *shardsql.Pool[reportingTx], write func(context.Context, reportingTx) (int, error)) error {
+	number, events := o.handle.Keys().Number, shardsql.Events{Table: "events", Column: "id"}
+	return pool.Consume(ctx, o.handle, "events", events, func(ctx context.Context, tx reportingTx, cursor *shardsql.Cursor) error {
+		if _, err := write(ctx, tx); err != nil {
+			return err
+		}
+		var read, taken []int64
+		if err := tx.QueryRow(ctx, "SELECT next_events($1, $2)", number, cursor.After().ID).Scan(&read); err != nil || len(read) == 0 {
+			return err
+		}
+		for _, id := range read {
+			if cursor.Take(uint64(number), shardsql.Position{ID: id}) { //nolint:gosec // it is not negative
+				taken = append(taken, id)
+			}
+		}
+		_, err := tx.Exec(ctx, "SELECT handle($1, $2, $3)", *name, taken, len(taken) < len(read))
+		return err
+	}, shardsql.PollInterval(10*time.Millisecond))
 }
 
 // reportingTx calls committed after a successful commit.

@@ -8,7 +8,7 @@ import os
 import random
 import time
 from collections.abc import Callable, Iterator
-from contextlib import closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 from unittest import mock
@@ -18,6 +18,7 @@ import psycopg2
 import weir
 import weir.sql
 from weir._lease import Period
+from weir._sql import horizon
 
 if TYPE_CHECKING:
     from psycopg2.extensions import connection as Connection, cursor as Cursor
@@ -35,9 +36,11 @@ parser.add_argument("--lease-ms", type=int)
 parser.add_argument("--control", action="store_true")
 parser.add_argument("--outbox", type=int, default=0)
 parser.add_argument("--failsafe", action="store_true")
+parser.add_argument("--consume", action="store_true")
 flags = parser.parse_args()
 ledger = os.open(flags.name + ".ledger.jsonl", os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
 batches: dict[int, str] = {}  # by token, the events that the next write delivers
+attempts: dict[int, ExitStack] = {}  # by token, the record of a consumer's next write
 
 
 def now() -> int:
@@ -64,6 +67,10 @@ class Broken(Exception):
     """The harness has made this worker fail every shard."""
 
 
+class Stopped(Exception):
+    """The handler was stopped before this write."""
+
+
 @contextmanager
 def recorded(shard: weir.Shard) -> Iterator[None]:
     """Checks the lease, and records one write with all its retries."""
@@ -83,6 +90,9 @@ def recorded(shard: weir.Shard) -> Iterator[None]:
         outcome = "accepted"
     except Broken:
         outcome = "broken"
+        raise
+    except Stopped:
+        outcome = "stopped"
         raise
     except weir.NotOwner as error:
         if str(error).startswith("FENCED:"):  # the exception has its reason code only in its text
@@ -104,6 +114,20 @@ class RecordedDatabase(weir.sql.Database):
                 shard, lambda cursor: (function(cursor), relay(shard, cursor)), retry_for, read_only,
             )
             return result
+
+
+class ConsumingDatabase(weir.sql.Database):
+    """Records each write from the previous commit to its own, so that the cursor's probes are part of it."""
+
+    def _run(
+        self, shard: weir.Shard, function: Callable[[Any, Any], T], retry_for: float = 30.0, read_only: bool = False,
+    ) -> T:
+        time.sleep(WORK_SECONDS / 2)
+        cursor = super()._run(shard, function, retry_for, read_only)
+        if cursor:  # otherwise the transaction has not called the function
+            attempts[shard.token].close()
+            attempts[shard.token].enter_context(recorded(shard))
+        return cursor
 
 
 def connect() -> "Connection":
@@ -140,12 +164,33 @@ def write_unfenced(shard: weir.Shard) -> None:
                 write(shard, connection.cursor())
 
 
+def consume(shard: weir.Shard) -> None:
+    def batch(tx: "Cursor", cursor: weir.sql.Cursor) -> None:
+        write(shard, tx)
+        tx.execute("SELECT next_events(%s, %s)", (int(shard.name), cursor.after.id))
+        if read := tx.fetchall()[0][0]:
+            taken = [event for event in read if cursor.take(int(shard.name), (0, event))]
+            tx.execute("SELECT handle(%s, %s::bigint[], %s)", (flags.name, taken, len(taken) < len(read)))
+
+    with suppress(Stopped), attempts.setdefault(shard.token, ExitStack()) as attempt:
+        attempt.enter_context(recorded(shard))
+        consumers.consume(shard, "events", batch, interval=0.01, table="events", column="id")
+        raise Stopped
+
+
+def consumes(shard: weir.Shard) -> bool:
+    chosen = shard.token % 2 == 0 and shard.token % 3 != 0
+    return bool(flags.consume) and (chosen or Path("catch-up").exists())
+
+
 def handle(shard: weir.Shard) -> None:
     while not Path("database.url").exists():
         if shard.stopping.wait(WORK_SECONDS):
             return
     if flags.control and int(shard.name) % 2 == 0:
         write_unfenced(shard)
+    elif consumes(shard):
+        consume(shard)
     elif shard.token % 2 == 0:
         db.poll(shard, lambda cursor: write(shard, cursor))
     else:
@@ -154,8 +199,10 @@ def handle(shard: weir.Shard) -> None:
 
 
 db = RecordedDatabase(connect, max_connections=32)
+consumers = ConsumingDatabase(connect, max_connections=32)
 if flags.control:  # like the Go build with the tag weirfault, the gate stays open until the incarnation ends
     mock.patch.object(Period, "valid", lambda self, margin=0: self.deadline > -math.inf).start()
+    mock.patch.object(horizon, "still_open", lambda *_: frozenset()).start()  # and the cursor waits for no writer
 logging.basicConfig(level=logging.INFO, format="%(asctime)s %(message)s")
 config = weir.Config(
     group=flags.group, name=flags.name, lease=flags.lease_ms / 1000, stop_grace=60, count=flags.outbox,
