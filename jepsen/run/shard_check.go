@@ -148,7 +148,7 @@ func (u *shardSetup) check(_ context.Context, dir string, s *Summary) error {
 	if u.resizes {
 		return checkDeliveries(dir, s, rounds)
 	}
-	return nil
+	return u.checkCursor(dir, s, rounds)
 }
 
 // countCoverage sets the minimum counts for each kind of worker.
@@ -203,7 +203,7 @@ func (u *shardSetup) checkControl(_ context.Context, dir string, s *Summary) err
 		return err == nil && number%2 == 0
 	})
 	s.add(checker.SinkOrder("PostgreSQL", fenced), checker.ShardEvidence(e.agents, e.writes))
-	return nil
+	return u.checkCursorControl(dir, s)
 }
 
 func (e *shardEvidence) countAnomalies(s *Summary) {

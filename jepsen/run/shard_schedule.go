@@ -144,6 +144,7 @@ func (f *shardFaults) injectControl(ctx context.Context, faults *fault.Scheduler
 		if ledgerErr == nil && err == nil { // the final check reports the errors
 			f.newEvidence(agents, writes).countAnomalies(trial)
 		}
+		f.countSkippedSoFar(ctx, trial)
 		return len(trial.MissedMinimums()) > 0 || (f.resizes && !f.hasRepeatedEvent(ctx))
 	}}
 	for _, kind := range f.kinds() {
