@@ -77,6 +77,15 @@ func (f *follower) handleNext(ctx context.Context, tx *sql.Tx, keys shards.Keys,
 	return err
 }
 
+func (f *follower) inNextTransaction(fn func()) {
+	done := make(chan struct{})
+	f.beforeRead.Store(new(func() {
+		defer close(done)
+		fn()
+	}))
+	<-done
+}
+
 func (f *follower) handled() string {
 	return f.cells("SELECT string_agg(token::text, ' ' ORDER BY token) FROM writes")[0][0]
 }
@@ -225,13 +234,30 @@ func TestCursorForgetsItsHorizonAfterARestore(t *testing.T) {
 		f, first := r.follow(owned), r.session()
 		defer f.stop()
 		f.awaitHandled("1 2 3")
-		restored := make(chan struct{})
-		f.beforeRead.Store(new(func() {
+		f.inNextTransaction(func() {
 			first("DELETE FROM events; DELETE FROM writes; UPDATE weir_shard_cursor SET last_id = 0", "BEGIN", produce)
 			r.exec("INSERT INTO events VALUES (3)")
-			close(restored)
-		}))
-		<-restored
+		})
+		f.requireHeldBack()
+		first("COMMIT")
+		f.awaitHandled("1 3")
+	})
+}
+
+// A function of the test stands for the server's start. The new server lacks the id 4, and the cursor's row is the same on both.
+func TestCursorUsesNoHorizonOfAnotherServer(t *testing.T) {
+	shadowed := postgres15
+	shadowed.parameters = "&search_path=public,pg_catalog"
+	each(t, []target{shadowed}, func(_ *testing.T, r *rig) {
+		r.exec(`CREATE TABLE events (id bigserial PRIMARY KEY); INSERT INTO events VALUES (4); CREATE TABLE server AS SELECT now() AS started;
+			CREATE FUNCTION pg_postmaster_start_time() RETURNS timestamptz LANGUAGE sql AS 'SELECT started FROM server'`)
+		owned, _ := r.own("w", 2)
+		f, first := r.follow(owned[1:]), r.session()
+		defer f.stop()
+		f.inNextTransaction(func() {
+			first("DELETE FROM events; UPDATE server SET started = now()", "BEGIN", produce)
+			r.exec("INSERT INTO events VALUES (3)")
+		})
 		f.requireHeldBack()
 		first("COMMIT")
 		f.awaitHandled("1 3")

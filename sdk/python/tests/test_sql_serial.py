@@ -12,7 +12,7 @@ import weir
 import weir.sql
 from weir._shard import ownership_of
 from weir._sql import lookout
-from weir._sql.horizon import Horizons, Sighting
+from weir._sql.horizon import Horizon, Horizons, Sighting
 from weir.testing import eventually
 
 on_postgres = pytest.mark.parametrize("store", ["psycopg2", "psycopg"], indirect=True)
@@ -164,6 +164,24 @@ def test_a_cursor_forgets_its_horizon_after_a_restore(store, events):
         assert_held_back()
         first("COMMIT")
         eventually(lambda: store.values() == [1, 3])
+
+
+@on_postgres
+def test_a_cursor_uses_no_horizon_of_another_server(store, events):
+    failed_over = threading.Event()
+
+    def fail_over():
+        if not failed_over.is_set():
+            lookout._horizons[store.db][events, "id"].current = Horizon(4, server=1)
+            first("BEGIN", PRODUCE)
+            store.plain(PRODUCE.format(events))
+            failed_over.set()
+
+    with session(store, events) as first, following(store, events, store.shard(1), fail_over) as assert_held_back:
+        assert failed_over.wait(60)
+        assert_held_back()
+        first("COMMIT")
+        eventually(lambda: store.values() == [1, 2])
 
 
 @on_postgres
