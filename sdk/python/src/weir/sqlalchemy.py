@@ -22,6 +22,7 @@ from weir._sql.block import Block
 from weir._sql.fenced import Fence, Loan
 from weir._sql.orm import Binding, listen_to, roll_back_on_async_exit
 from weir._sql.reconnecting import Reconnecting
+from weir._sql.subclass import replace
 from weir._sql.turns import Turns
 from weir._sql.waits import TaskWaits
 
@@ -164,7 +165,7 @@ class _BridgedDatabase(Database):
         from sqlalchemy.ext import asyncio as extension
 
         super().__init__(engine.sync_engine, idle_timeout, explicit_commits=explicit_commits)
-        roll_back_on_async_exit(extension.AsyncSession)
+        replace(extension.AsyncSession, "__aexit__", roll_back_on_async_exit)
         self._async_engine = engine
         self._extension = extension
 

@@ -1,16 +1,25 @@
-"""Overrides methods of an object that a driver has created.
+"""Overrides methods of a library's class, or of one object that a driver has created.
 
 A proxy would not do: the drivers' C functions reject one, and every cursor leads back to the real connection.
 """
 
 import ctypes
 import sys
+from collections.abc import Callable
+from functools import cache, wraps
 from typing import Any
 
 from weir._errors import WeirError
 
 # The flags of a type that put data in front of its objects: for weak references, attributes and the garbage collector.
 _PREFIX_FLAGS = 1 << 3 | 1 << 4 | 1 << 14
+
+
+@cache
+def replace(owner: type, name: str, hook: Callable[..., object]) -> None:
+    """Makes a method of a class call the hook, with the original method as its first argument. It does so only once."""
+    original = getattr(owner, name)
+    setattr(owner, name, wraps(original)(lambda *args, **kwargs: hook(original, *args, **kwargs)))
 
 
 def derive(base: type, members: dict[str, Any]) -> type:
