@@ -158,7 +158,7 @@ func (c *call) fenced(t transaction) error {
 	if c.last.called {
 		return err
 	}
-	if !errors.Is(err, sqlfence.ErrNotHeld) {
+	if !owner.MayHaveLostClaim(err) {
 		return loseIfRejected(c.shard, err)
 	}
 	ctx := c.supervisor.waiting
@@ -166,7 +166,7 @@ func (c *call) fenced(t transaction) error {
 	if err := c.link.connect(ctx); err != nil {
 		return err
 	}
-	return loseIfRejected(c.shard, owner.WithClaimer(ctx, c.link.conn, func(claimer sqlfence.Claimer) error { return claimer.Explain(ctx) }))
+	return loseIfRejected(c.shard, owner.WithClaimer(ctx, c.link.conn, func(claimer sqlfence.Claimer) error { return claimer.Explain(ctx, err) }))
 }
 
 func (c *call) guarded(guard sqlfence.Guard, t transaction) error {

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -181,8 +182,12 @@ func (c *claim) step(ctx context.Context, claimer sqlfence.Claimer, sweep *sweep
 func loseIfRejected(shard *worker.Shard, err error) error {
 	rejected, ok := errors.AsType[*sqlfence.RejectedError](err)
 	switch {
+	case errors.Is(err, sqlfence.ErrTableReplaced):
+		return park(shard, sqlfence.ErrTableReplaced, err)
+	case errors.Is(err, sqlfence.ErrCursorLost):
+		return park(shard, sqlfence.ErrCursorLost, err)
 	case errors.Is(err, sqlfence.ErrClaimLost):
-		return shard.Lose("SHARD_CLAIM_LOST", "the database no longer has this owner's claim, as after a restore or a failover; "+
+		return shard.Lose("SHARD_CLAIM_LOST", "the database no longer has this owner's claim, as after a failover; "+
 			"the shard starts again with a new token")
 	case errors.Is(err, sqlfence.ErrObjectMissing):
 		return shard.Lose("SHARD_CLAIM_LOST", fmt.Sprintf("%v; the shard starts again with a new token", err))
@@ -200,4 +205,11 @@ func loseIfRejected(shard *worker.Shard, err error) error {
 		detail := fmt.Sprintf("the database rejected token %v: token %v#0 of %q is newer", shard.Epoch(), found, rejected.By.Worker)
 		return shard.LoseBy(&worker.LostError{Reason: "FENCED", Detail: detail, NewerToken: found})
 	}
+}
+
+// park ends the ownership until a person resumes the shard, whatever the handler does with the error. Only a person knows when a restore
+// has ended. reason is the sentinel in err.
+func park(shard *worker.Shard, reason, err error) error {
+	_, detail, _ := strings.Cut(err.Error(), reason.Error()+": ")
+	return shard.LoseBy(&worker.LostError{Reason: reason.Error(), Detail: detail, Parks: true})
 }

@@ -69,12 +69,13 @@ type consumer[T any] struct {
 	name    string
 	fn      func(context.Context, T, *Cursor) error
 	options []Option
-	rows    *sqlfence.Cursor // nil if they must be read
+	rows    *sqlfence.Cursor // nil before the first step
+	moved   bool             // the rows must be read again
 	lookout lookout
 }
 
 func (c *consumer[T]) step(ctx context.Context) (busy bool, err error) {
-	if c.rows == nil {
+	if c.rows == nil || c.moved {
 		if err := c.open(ctx); err != nil {
 			return false, err
 		}
@@ -90,9 +91,12 @@ func (c *consumer[T]) step(ctx context.Context) (busy bool, err error) {
 		return c.handle(ctx, tx, cursor)
 	}, c.options...)
 	if errors.Is(err, sqlfence.ErrCursorMoved) {
-		c.rows = nil
+		c.moved = true
 		c.lookout.forget()
 		return false, nil // with a pause, because row-level security can make every update miss the row
+	}
+	if errors.Is(err, sqlfence.ErrCursorLost) {
+		return false, loseIfRejected((*worker.Shard)(c.shard), err)
 	}
 	if err != nil {
 		return false, err
@@ -120,14 +124,19 @@ func (c *consumer[T]) handle(ctx context.Context, tx T, cursor *Cursor) error {
 
 func (c *consumer[T]) open(ctx context.Context) error {
 	shard := (*worker.Shard)(c.shard)
-	return c.onConnection(ctx, func(ctx context.Context, owner *sqlfence.Owner, conn *sql.Conn) (err error) {
+	return c.onConnection(ctx, func(ctx context.Context, owner *sqlfence.Owner, conn *sql.Conn) error {
 		// A group may start afresh at another kind of database, so the cluster compares only cursors of one kind.
 		listed := owner.Dialect.String() + "." + c.name
-		c.rows, err = owner.OpenCursor(ctx, conn, c.name, shard.CursorOrigin(listed))
+		rows, err := owner.OpenCursor(ctx, conn, c.name, shard.CursorOrigin(listed))
 		if err == nil {
-			shard.NoteCursor(listed, c.rows.Origin)
+			err = rows.CheckRestore(c.rows)
 		}
-		return err
+		if err != nil {
+			return loseIfRejected(shard, err)
+		}
+		c.rows, c.moved = rows, false
+		shard.NoteCursor(listed, rows.Origin)
+		return nil
 	})
 }
 

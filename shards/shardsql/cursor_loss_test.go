@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/shardsql"
 )
 
@@ -34,11 +35,13 @@ func (r *rig) addShard(name string) {
 
 func TestALostCursorIsAnErrorUntilItIsStartedAgainOnPurpose(t *testing.T) {
 	each(t, cursorTargets, func(t *testing.T, r *rig) {
-		first, depose := r.own("old", 1)
-		require.NoError(t, r.consumeUpTo(10, first[0]))
-		r.exec("DELETE FROM weir_shard_cursor")
-		require.ErrorContains(t, r.consumeUpTo(10, first[0]), "SHARD_CURSOR_LOST", "the first owner needs no cluster to know")
+		nextOfFirst, depose := r.worker("old", 1)
+		first := nextOfFirst()
+		require.NoError(t, r.consumeUpTo(10, first))
 		r.awaitRecordedCursors()
+		r.exec("DELETE FROM weir_shard_cursor")
+		require.ErrorContains(t, r.consumeUpTo(10, first), "SHARD_CURSOR_LOST")
+		r.resumeParked(first, nextOfFirst)
 		depose()
 		for _, table := range []string{"weir_shard_cursor", "weir_shard_fence", "weir_shard_fence_lock"} {
 			r.exec("DROP TABLE " + table)
@@ -47,6 +50,13 @@ func TestALostCursorIsAnErrorUntilItIsStartedAgainOnPurpose(t *testing.T) {
 		next()
 		r.Reshard("g", 2, "0")
 		heir := next()
+		nextOfHeir := func() *shards.Shard {
+			s := next()
+			for s.Name() != heir.Name() {
+				s = next()
+			}
+			return s
+		}
 		r.db = r.pool(2) // pgx has plans for the old tables
 		err := r.consumeUpTo(10, heir)
 		require.ErrorContains(t, err, "SHARD_CURSOR_LOST")
@@ -60,10 +70,11 @@ func TestALostCursorIsAnErrorUntilItIsStartedAgainOnPurpose(t *testing.T) {
 		for _, statement := range ddl {
 			r.exec(statement)
 		}
+		heir = r.resumeParked(heir, nextOfHeir)
 		require.ErrorContains(t, r.consumeUpTo(10, heir), "SHARD_CURSOR_LOST")
 		_, remedy, _ := strings.Cut(err.Error(), " run: ")
 		r.exec(remedy)
-		require.NoError(t, r.consumeUpTo(10, heir))
+		require.NoError(t, r.consumeUpTo(10, r.resumeParked(heir, nextOfHeir)))
 		require.Equal(t, 15, r.writes())
 	})
 }
@@ -89,7 +100,7 @@ func TestANewShardNeitherHidesALossNorFakesOne(t *testing.T) {
 		require.ErrorContains(t, r.consumeUpTo(5, a), "SHARD_CURSOR_LOST")
 
 		r.exec("DELETE FROM writes; DELETE FROM weir_shard_cursor; INSERT INTO weir_shard_cursor SELECT * FROM backup")
-		require.NoError(t, r.consumeUpTo(5, a))
+		require.NoError(t, r.consumeUpTo(5, r.resumeParked(a, next)))
 		require.Zero(t, r.writes())
 		require.NoError(t, r.consumeUpTo(5, b), "the backup is older than this shard")
 		r.requireEachOnce(5)

@@ -596,8 +596,14 @@ var catalog = []section{
 		},
 		{
 			"SHARD_CURSOR_LOST",
-			"The database no longer has a cursor that the shard has used, so starting it would handle events again.",
-			"Restore the table `weir_shard_cursor`, or [start again on purpose](shards/cursors.md#if-the-cursor-is-lost).",
+			"The database no longer has a cursor that the shard has used, so starting it would handle events again. The shard is parked.",
+			"Restore the table `weir_shard_cursor`, or [start again on purpose](shards/cursors.md#if-the-cursor-is-lost). Then run `weir group resume`.",
+		},
+		{
+			"SHARD_TABLE_REPLACED",
+			"One of Weir's tables has vanished beside a running shard, as in a [restore](shards/sql-administration.md#restore-move-or-fail-over). " +
+				"The shard is parked.",
+			"Once the database is complete again, run `weir group resume`.",
 		},
 		{
 			"SHARD_CURSOR_MISUSED",
@@ -672,7 +678,7 @@ var catalog = []section{
 		},
 		{
 			"SHARD_CLAIM_LOST",
-			"The database has lost the owner's claim, or the fence's table or function. The shard starts again.",
+			"The database has lost the owner's claim, or the fence's function. The shard starts again.",
 			"Check what else the database has lost.",
 		},
 	}},

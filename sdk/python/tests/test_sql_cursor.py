@@ -13,6 +13,7 @@ from sql_fixtures import Store, engine_for, made_up_shard
 import weir
 import weir.sql
 import weir.sqlalchemy
+from weir._shard import ownership_of
 from weir._sql import cursor_statements, polling
 from weir._sql.positions import Inherited
 from weir.testing import eventually
@@ -34,6 +35,14 @@ def consume_batch(store, shard, last, db=None, then=lambda: None):
 
     shard.stopping.clear()
     (db or store.db).consume(shard, "c", batch, **store.made_up_events())
+
+
+def resumed(store, parked):
+    """Returns the next ownership of a parked shard, which remembers its cursors as the cluster would."""
+    assert ownership_of(parked).loss().parks
+    shard = store.shard(parked.token + 1, parked.name, parked.count)
+    ownership_of(shard).cursors = ownership_of(parked).cursors
+    return shard
 
 
 def kill():
@@ -180,11 +189,11 @@ def test_a_lost_cursor_is_an_error_until_it_is_started_again_on_purpose(store):
     shard = store.shard(1, "0", 1)
     consume_batch(store, shard, 2)
     store.plain(f"DELETE FROM weir_shard_cursor WHERE group_name = '{store.group}'")
-    with pytest.raises(weir.WeirError, match="SHARD_CURSOR_LOST") as lost:
+    with pytest.raises(weir.NotOwner, match="SHARD_CURSOR_LOST") as lost:
         consume_batch(store, shard, 2)
     store.plain(f"DELETE FROM {store.table}")
-    store.plain(lost.value.message.partition(" run: ")[2])
-    consume_batch(store, shard, 2)
+    store.plain(str(lost.value).partition(" run: ")[2])
+    consume_batch(store, resumed(store, shard), 2)
     assert store.values() == [1, 2]
 
 
@@ -197,11 +206,11 @@ def test_a_new_shard_hides_no_loss_and_a_backup_of_release_050_is_none(store):
     consume_batch(store, old, 2)
     store.plain("DROP TABLE weir_shard_cursor")
     consume_batch(store, new, 0)
-    with pytest.raises(weir.WeirError, match="SHARD_CURSOR_LOST"):
+    with pytest.raises(weir.NotOwner, match="SHARD_CURSOR_LOST"):
         consume_batch(store, old, 2)
     for statement in ("DELETE FROM weir_shard_cursor", f"DELETE FROM {store.table}", backup):
         store.plain(statement)
-    consume_batch(store, old, 3)
+    consume_batch(store, resumed(store, old), 3)
     assert store.values() == [2, 3]
 
 
@@ -212,8 +221,9 @@ def test_the_cluster_remembers_a_cursor_beyond_its_tables_and_workers(store, wei
     def handler(shard):
         try:
             consume_batch(store, shard, 3)
-        except weir.WeirError as error:
-            errors.append(error.reason)
+        except weir.NotOwner as error:
+            errors.append(str(error).partition(":")[0])
+            return
         shard.stopping.clear()
         shard.stopping.wait()
 
@@ -224,7 +234,8 @@ def test_the_cluster_remembers_a_cursor_beyond_its_tables_and_workers(store, wei
     for table in ("weir_shard_cursor", "weir_shard_fence", "weir_shard_fence_lock"):
         store.plain(f"DROP TABLE {table}")
     weir_cluster.start(handler, store.group, count=1)
-    assert eventually(lambda: errors) == ["SHARD_CURSOR_LOST"]
+    eventually(lambda: weir_cluster.command("group", "shards", store.group)["shards"][0]["parked"])
+    assert errors == ["SHARD_CURSOR_LOST"], "although the handler has caught the error"
     assert store.plain("SELECT name FROM sqlite_master WHERE name = 'weir_shard_cursor'") == []
 
 

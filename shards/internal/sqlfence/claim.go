@@ -3,6 +3,7 @@ package sqlfence
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"slices"
 )
@@ -49,8 +50,14 @@ func (c Claimer) Claim(ctx context.Context) (locked []Row, err error) {
 	return nil, errNoProgress
 }
 
-// Explain says why a transaction has got [ErrNotHeld].
-func (c Claimer) Explain(ctx context.Context) error {
+// Explain says why a hold has failed with an error for which [Owner.MayHaveLostClaim] is true.
+func (c Claimer) Explain(ctx context.Context, hold error) error {
+	if err := c.store.checkSame(ctx, Table, c.store.table); err != nil { // first, because the survey would create a missing table
+		return err
+	}
+	if !errors.Is(hold, ErrNotHeld) {
+		return hold
+	}
 	found, err := c.store.survey(ctx)
 	switch {
 	case err != nil:

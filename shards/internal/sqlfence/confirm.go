@@ -1,14 +1,16 @@
 package sqlfence
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
+	"errors"
 	"slices"
 	"strings"
 )
 
-// Confirm says for each of the owners whether its claim still stands: nil, a [*RejectedError] or [ErrClaimLost]. The owners have the same
-// group and modulus. It writes nothing, and takes no lock at the databases' default isolation levels.
+// Confirm says for each of the owners whether its claim still stands: nil, a [*RejectedError], [ErrClaimLost] or [ErrTableReplaced]. The
+// owners have the same group and modulus. It writes nothing, and takes no lock at the databases' default isolation levels.
 //
 // It reads the key rows of other counts too. A claim has several statements, so a failover can keep a successor's rows and lose its
 // revocation of the predecessor. The transactions of both would then find their owner rows intact.
@@ -22,11 +24,14 @@ func Confirm(ctx context.Context, conn *sql.Conn, owners []*Owner) (results map[
 	err = owners[0].WithClaimer(ctx, conn, func(c Claimer) error {
 		for part := range slices.Chunk(owners, batch) {
 			own, others, err := c.store.readClaims(ctx, part)
-			if err != nil {
+			if err != nil && !c.store.Dialect.isMissingTable(err) {
 				return err
 			}
 			for _, o := range part {
 				results[o] = o.standing(own, others)
+				if errors.Is(results[o], ErrClaimLost) {
+					results[o] = cmp.Or(c.store.checkSame(ctx, Table, o.table), ErrClaimLost)
+				}
 			}
 		}
 		return nil

@@ -13,6 +13,8 @@ import (
 // ErrCursorMoved means that the shard's row differs from the Cursor, which must be opened again.
 var ErrCursorMoved = errors.New("another transaction or a restore has changed the cursor")
 
+const cursorTableName = "weir_shard_cursor"
+
 // Cursor is a copy of the rows of one cursor that concern one owner.
 type Cursor struct {
 	// Stored is the position in the shard's own row.
@@ -24,6 +26,7 @@ type Cursor struct {
 
 	lowest Position // of Inherited
 	owner  *Owner
+	table  tableID
 	name   string
 }
 
@@ -31,8 +34,11 @@ type Cursor struct {
 // origin is that of the cursor when the shard last used it, or empty for a first use.
 func (o *Owner) OpenCursor(ctx context.Context, conn *sql.Conn, name, origin string) (*Cursor, error) {
 	c := &Cursor{owner: o, name: name, Origin: origin, Inherited: Positions{}}
-	err := o.WithClaimer(ctx, conn, func(claimer Claimer) error { // each statement then commits by itself
+	err := o.WithClaimer(ctx, conn, func(claimer Claimer) (err error) { // each statement then commits by itself
 		if err := c.findOrigin(ctx, claimer.store); err != nil {
+			return err
+		}
+		if c.table, err = claimer.store.identify(ctx, cursorTableName); err != nil {
 			return err
 		}
 		if err := c.readOwn(ctx, conn); err != nil || o.Modulus == 0 {
@@ -45,6 +51,14 @@ func (o *Owner) OpenCursor(ctx context.Context, conn *sql.Conn, name, origin str
 	}
 	c.lowest = c.Inherited.Lowest(o.Keys)
 	return c, nil
+}
+
+// CheckRestore returns ErrTableReplaced if a restore has taken the cursor back since an earlier copy was opened.
+func (c *Cursor) CheckRestore(earlier *Cursor) error {
+	if earlier != nil && c.Start().Compare(earlier.Start()) < 0 && c.table.replaces(earlier.table) {
+		return c.owner.tableReplaced(cursorTableName)
+	}
+	return nil
 }
 
 // Start returns a position that every key of the shard has reached.
@@ -76,7 +90,7 @@ func (c *Cursor) Advance(ctx context.Context, tx Tx, to Position, within Horizon
 		more["server"], more["started"] = eventsServer, strconv.FormatInt(within.server, 10)
 	}
 	rows, err := tx.Exec(ctx, c.owner.expand(statement, more))
-	return unmoved(rows == 1, err)
+	return c.unmoved(rows == 1, err)
 }
 
 // verifyInherited checks the rows that have let the transaction skip events. A restore can rewind them, and yet leave the claim and the
@@ -104,13 +118,16 @@ func (c *Cursor) expectRows(ctx context.Context, tx Tx, want int, statement stri
 	// Only PostgreSQL's Exec counts selected rows. It needs that too, because pgx would prepare and keep a query for each position.
 	if std, ok := tx.(StdTx); ok && c.owner.Dialect != PostgreSQL {
 		rows, err := query(ctx, std.Tx, statement, (*cursorRow).fields)
-		return unmoved(len(rows) == want, err)
+		return c.unmoved(len(rows) == want, err)
 	}
 	rows, err := tx.Exec(ctx, statement)
-	return unmoved(rows == int64(want), err)
+	return c.unmoved(rows == int64(want), err)
 }
 
-func unmoved(found bool, err error) error {
+func (c *Cursor) unmoved(found bool, err error) error {
+	if c.owner.Dialect.isMissingTable(err) {
+		return c.lost()
+	}
 	if err == nil && !found {
 		return ErrCursorMoved
 	}

@@ -20,7 +20,8 @@ type Owner struct {
 	// Slots is shared by all pools of the shard, because they may lead to the same database.
 	Slots *Slots
 
-	// These two are set before the first transaction; see [Claimer.PrepareHolds].
+	// These are set before the first transaction; see [Claimer.PrepareHolds].
+	table      tableID
 	byFunction bool
 	lockNames  []string // by slot
 

@@ -186,3 +186,14 @@ const (
 
 	sqliteHold = `UPDATE weir_shard_fence SET claim = 0 WHERE ${own}`
 )
+
+// The statements that identify one of Weir's tables; see restore.go.
+const (
+	postgresIdentify = `SELECT system_identifier::text, relfilenode::text FROM pg_control_system(), pg_class
+WHERE oid = to_regclass('${table}')`
+
+	mysqlIdentify = `SELECT CAST(@@server_id AS CHAR), CAST(COALESCE(UNIX_TIMESTAMP(create_time), 0) AS CHAR) FROM information_schema.tables
+WHERE table_schema = DATABASE() AND table_name = '${table}'`
+
+	sqliteIdentify = `SELECT '', '' FROM pragma_table_info('${table}') LIMIT 1`
+)

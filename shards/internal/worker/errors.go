@@ -37,6 +37,8 @@ type LostError struct {
 	Reason, Detail string
 	// NewerToken is the token for which the store has rejected the shard's own, or 0.
 	NewerToken fsm.Epoch
+	// Parks means that the shard must not start again until a user resumes it.
+	Parks bool
 }
 
 // Error returns the reason code and the detail.

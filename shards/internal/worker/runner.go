@@ -165,7 +165,7 @@ func (r *runner) classify(ctx context.Context, err error) noderuntime.FinalRepor
 		return r.stuckReport(err)
 	}
 	if lost, ok := errors.AsType[*LostError](r.Check()); ok {
-		return noderuntime.FinalReport{Reason: lost.Reason, Detail: lost.Detail, Failure: session.Failure{NewerToken: lost.NewerToken}}
+		return noderuntime.FinalReport{Reason: lost.Reason, Detail: lost.Detail, Fatal: lost.Parks, Failure: session.Failure{NewerToken: lost.NewerToken}}
 	}
 	_, fatal := errors.AsType[*FatalError](err)
 	switch canceled := ctx.Err() != nil || r.parent.Err() != nil; {

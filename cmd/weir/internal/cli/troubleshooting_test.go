@@ -364,6 +364,11 @@ var problemIncidents = map[string]func(*stage){
 		s.work("w1", polling(db))
 		s.exec(db, "DELETE FROM weir_shard_fence")
 	},
+	"SHARD_TABLE_REPLACED": func(s *stage) {
+		db := s.sqlite()
+		s.work("w1", polling(db))
+		s.exec(db, "DROP TABLE weir_shard_fence")
+	},
 	"SHARD_CURSOR_LOST": func(s *stage) {
 		db := s.sqlite()
 		s.work("w1", consuming(s.withEvents(db, "BIGINT")))

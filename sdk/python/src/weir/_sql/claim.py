@@ -1,11 +1,12 @@
 """Takes a shard's rows from its earlier owners: "Claim" in docs/reference/sql-fence.md."""
 
 import math
+from contextlib import suppress
 
 from weir._errors import NotOwner, WeirError, describe
 from weir._keys import Keys
 from weir._shard import Loss, ownership_of
-from weir._sql import statements as sql
+from weir._sql import restore, statements as sql
 from weir._sql.dialects import CLAIM_LOST, Link, Row, unreadable
 from weir._sql.failures import Failure, classify
 
@@ -44,8 +45,13 @@ class Claimer:
                 break
         return locked
 
-    def explain(self) -> Exception:
-        """Says why a transaction has not found its token in the owner row."""
+    def explain(self, missing: Exception | None) -> Exception:
+        """Says why a transaction has not found its token in the owner row, or has found an object missing."""
+        self._check_table()  # first, because the survey would create a missing table
+        if missing:  # only a new claim creates the functions again
+            detail = f"the fence's table or function is missing: {describe(missing)}; the shard starts again with a " \
+                "new token"
+            return self._ownership.lose(Loss(CLAIM_LOST.reason, detail))
         (_, owner), _, _ = self._survey()
         if owner.token < self._token:
             return self._ownership.lose(CLAIM_LOST)
@@ -65,9 +71,14 @@ class Claimer:
         if len(own) == 2 and self._rejection([*own, *overlaps]):
             return False
         if len(own) < 2 or any(row.token < self._token for row in own) or overlaps:
+            with suppress(NotOwner):  # the other shards of the confirmation still need their results
+                self._check_table()
             self._ownership.lose(CLAIM_LOST)
             return False
         return True
+
+    def _check_table(self) -> None:
+        restore.check_same(self._link, sql.TABLE, self._link.owner.table)
 
     def keys_of(self, key_row: Row) -> Keys:
         count, shard = self._parse_key_row(key_row.name)

@@ -8,7 +8,7 @@ from weir._shard import Shard
 from weir._sql import statements as sql
 from weir._sql.claim import BATCH, Claimer, after
 from weir._sql.dialects import Link, Owner, Row
-from weir._sql.failures import read_only_server
+from weir._sql.failures import is_missing_table, read_only_server
 
 
 class Confirmation(ConfirmsMany):
@@ -45,10 +45,15 @@ def _confirm(links: list[Link]) -> set[Shard]:
     bounds = {"from": group, "to": after(group), "own_from": layout, "own_to": after(layout)}
     claimers = {link: Claimer(link) for link in links}
     names = [name for link, claimer in claimers.items() for name in (link.owner_row, claimer.key_row)]
-    results = first.query(
-        sql.READ_CLAIMS, rows=first.literals(names), below=min(link.shard.token for link in links),
-        **{name: first.literal(text) for name, text in bounds.items()},
-    )
+    try:
+        results = first.query(
+            sql.READ_CLAIMS, rows=first.literals(names), below=min(link.shard.token for link in links),
+            **{name: first.literal(text) for name, text in bounds.items()},
+        )
+    except Exception as error:
+        if not is_missing_table(error):
+            raise
+        results = []
     rows = {}
     for name, token, revoked, cluster, worker, read_only in results:
         if read_only:

@@ -5,16 +5,17 @@ import re
 import secrets
 from collections.abc import Callable, Sequence
 
-from weir._errors import WeirError, describe
+from weir._errors import NotOwner, describe
 from weir._keys import Keys
 from weir._shard import ownership_of
-from weir._sql import cursor_statements as sql
+from weir._sql import cursor_statements as sql, restore
 from weir._sql.cursor import Cursor, misused
-from weir._sql.dialects import DDLForbidden, Link, MySQL, PostgreSQL, unreadable
+from weir._sql.dialects import DDLForbidden, Link, MySQL, PostgreSQL, TableID, unreadable
 from weir._sql.failures import Failure, classify, is_missing_table
 from weir._sql.horizon import Horizon
 from weir._sql.positions import Inherited, Position
 
+TABLE = "weir_shard_cursor"
 # Limits the rows that one statement names.
 BATCH = 500
 # Stands for a cursor that has rows but no origin. It is not random, so that a backup from that time still has it.
@@ -39,6 +40,8 @@ class Consumer:
         # These rows have no writer while the owner can commit, because its claim has fenced them.
         self._inherited: Inherited | None = None
         self._expected: Position | None = None  # in the shard's own row
+        self._seen: Position | None = None  # the same as last read, and so committed
+        self._table: TableID | None = None
         self._creation: str | None = None  # the result of create_table
         self._new_origin = secrets.token_hex(8)
 
@@ -63,6 +66,7 @@ class Consumer:
         if stored is None or stored != expected:
             self._inherited = None  # a restore may have changed the other rows too
         self._expected = stored
+        self._notice_restore(link, stored)
         if expected and (stored is None or stored < expected):
             raise Moved  # the horizon may be from before that restore
         if not self._inherited and not self._has_origin(link):
@@ -84,6 +88,14 @@ class Consumer:
         if not link.execute(statement, **self._own(link), **positions, server=sql.SERVER, started=horizon.server):
             raise Moved
         return cursor
+
+    def _notice_restore(self, link: Link, stored: Position | None) -> None:
+        has_gone_back = self._seen is not None and (stored is None or stored < self._seen)
+        if has_gone_back:
+            restore.check_same(link, TABLE, self._table)
+        if has_gone_back or not self._table:
+            self._table = restore.identify(link, TABLE)
+        self._seen = stored
 
     def _verify_inherited(self, link: Link, inherited: Inherited, stored: Position) -> None:
         """Checks the rows that have let the transaction skip events. Once the own row has passed them, there are none.
@@ -123,7 +135,7 @@ class Consumer:
                 raise
             if not origin and self._creation is None:  # an empty table would be in the way of a lost one's restore
                 raise Unreadable from error
-            raise unreadable("weir_shard_cursor", error, self._creation or "the shard has used it before") from error
+            raise unreadable(TABLE, error, self._creation or "the shard has used it before") from error
         return Position(*rows[0][1:]) if rows else None
 
     def _insert(self, link: Link, which: dict[str, object]) -> None:
@@ -147,13 +159,13 @@ class Consumer:
         cursors.note(self._listed(link), origin)
         return True
 
-    def _lost(self, link: Link) -> WeirError:
+    def _lost(self, link: Link) -> NotOwner:
         statement = "INSERT INTO weir_shard_cursor VALUES (${group}, ${cursor}, ${count}, ${shards}, 0, 0)"
-        return WeirError(
-            "SHARD_CURSOR_LOST",
+        return restore.park(
+            link, "SHARD_CURSOR_LOST",
             f'the shard has used the cursor "{self._name}", which the database no longer has; restore the table '
-            "weir_shard_cursor. To handle all events again on purpose, rename the cursor, or apply the output of "
-            "`weir sql ddl`, grant access again, and run: "
+            f"{TABLE}, and then run `weir group resume {link.shard.group}`. To handle all events again on purpose, "
+            "rename the cursor before that, or apply the output of `weir sql ddl`, grant access again, and run: "
             + link.expand(statement, **self._values(link, -1, [ANY_ORIGIN])),
         )
 

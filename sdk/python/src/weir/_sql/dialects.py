@@ -17,8 +17,8 @@ from weir._sql.failures import Failure, classify, read_only_server, sql_state
 
 # The number of named locks that an owner row has on MySQL. It is part of the format.
 SLOTS = 16
-CLAIM_LOST = Loss("SHARD_CLAIM_LOST", "the database no longer has this owner's claim, as after a restore or a "
-                  "failover; the shard starts again with a new token")
+CLAIM_LOST = Loss("SHARD_CLAIM_LOST", "the database no longer has this owner's claim, as after a failover; "
+                  "the shard starts again with a new token")
 
 
 class DDLForbidden(Exception):
@@ -44,12 +44,20 @@ class Row(NamedTuple):
     worker: str = ""
 
 
+class TableID(NamedTuple):
+    """Tells a table from an earlier one of its name; see restore.py."""
+
+    server: str
+    table: str
+
+
 @dataclass
 class Owner:
     """What the links of one owner at one database share."""
 
     shard: Shard
     parallel: bool
+    table: TableID | None = None  # the fence's, as of the claim
     by_function: bool = False  # see use_functions
     values: dict[str, str] = field(default_factory=dict)
 
@@ -80,6 +88,7 @@ class Link(ABC):
     kind: str  # the cluster's lists of cursors store it
     tables: Sequence[str]
     server_is_read_only: str
+    identify: str
     empty = "''"
     unless_present = " ON CONFLICT DO NOTHING"
     is_dirty = False  # the session may still have a transaction, a lock or a setting of the fence
@@ -88,7 +97,7 @@ class Link(ABC):
         self.connection = connection
         self.shard = owner.shard
         self.owner_row = f"{self.shard.group}/{self.shard.name}"
-        self._owner = owner
+        self.owner = owner
         self.read_only = read_only  # such a transaction holds nothing, except on SQLite
         self._values = dict(owner.values)
         if not self._values:
@@ -232,6 +241,7 @@ class PostgreSQL(Link):
     kind = "postgresql"
     tables = sql.POSTGRES_TABLES
     server_is_read_only = sql.POSTGRES_READ_ONLY
+    identify = sql.POSTGRES_IDENTIFY
 
     def _encoded(self, digits: str) -> str:
         return f"convert_from(decode('{digits}', 'hex'), 'UTF8')"
@@ -272,11 +282,11 @@ class PostgreSQL(Link):
             except Exception as error:  # another claim may succeed instead, so only the probe decides
                 obstacle = describe(error)
             (installed, _), = self.query(sql.POSTGRES_PROBE)
-        self._owner.by_function = installed
+        self.owner.by_function = installed
         return "" if installed else obstacle
 
     def hold(self, idle: float) -> bool:
-        statement = sql.POSTGRES_HOLD_BY_FUNCTION if self._owner.by_function else sql.POSTGRES_HOLD
+        statement = sql.POSTGRES_HOLD_BY_FUNCTION if self.owner.by_function else sql.POSTGRES_HOLD
         if self.read_only:
             statement = "SELECT set_config('transaction_read_only', 'on', true)"
         try:
@@ -284,10 +294,6 @@ class PostgreSQL(Link):
         except Exception as error:
             if sql_state(error) == "WR001":
                 return False
-            if sql_state(error) in ("42883", "42P01", "3F000"):  # only a new claim creates those objects again
-                detail = f"the fence's table or function is missing: {describe(error)}; the shard starts again with " \
-                    "a new token"
-                raise ownership_of(self.shard).lose(Loss(CLAIM_LOST.reason, detail)) from error
             raise
 
     def _begin_with(self, text: str) -> int:
@@ -305,6 +311,7 @@ class MySQL(Link):
     kind = "mysql"
     tables = sql.MYSQL_TABLES
     server_is_read_only = sql.MYSQL_READ_ONLY
+    identify = sql.MYSQL_IDENTIFY
     unless_present = " ON DUPLICATE KEY UPDATE epoch = epoch"
     _can_roll_back = False
 
@@ -369,7 +376,7 @@ class MySQL(Link):
     def transacting(self) -> Iterator[None]:
         slots: Slots = ownership_of(self.shard).attachments.setdefault(Slots, Slots())  # for all of the shard's pools
         only_first: AbstractContextManager[int] = nullcontext(0)
-        with slots.take() if self._owner.parallel and not self.read_only else only_first as slot:
+        with slots.take() if self.owner.parallel and not self.read_only else only_first as slot:
             self._values["lock"] = self._lock(self._values["owner_row"], self.shard.token, slot)
             yield
 
@@ -395,7 +402,7 @@ class MySQL(Link):
         self.execute("XA START ${xid}")
 
     def _enter(self, idle: float) -> bool:
-        locking = "LOCK IN SHARE MODE" if self._owner.parallel else "FOR UPDATE"
+        locking = "LOCK IN SHARE MODE" if self.owner.parallel else "FOR UPDATE"
         self.execute(sql.MYSQL_ENTER, locking=locking, idle=math.ceil(idle) or "@@wait_timeout")
         (held, read_only), = self.query(sql.MYSQL_HELD)
         if read_only:  # the lock can succeed there
@@ -429,6 +436,7 @@ class SQLite(Link):
     kind = "sqlite"
     tables = sql.SQLITE_TABLES
     server_is_read_only = "0"
+    identify = sql.SQLITE_IDENTIFY
     empty = "X''"
 
     def _encoded(self, digits: str) -> str:

@@ -183,3 +183,11 @@ SQLITE_TABLES = (
 )
 SQLITE_HOLD = "UPDATE weir_shard_fence SET claim = 0 WHERE ${own}"
 SQLITE_UPDATE = "UPDATE weir_shard_fence SET ${assignment} WHERE table_name IN (${rows}) AND ${condition}"
+
+POSTGRES_IDENTIFY = """SELECT system_identifier::text, relfilenode::text FROM pg_control_system(), pg_class
+WHERE oid = to_regclass('${table}')"""
+
+MYSQL_IDENTIFY = """SELECT CAST(@@server_id AS CHAR), CAST(COALESCE(UNIX_TIMESTAMP(create_time), 0) AS CHAR)
+FROM information_schema.tables WHERE table_schema = DATABASE() AND table_name = '${table}'"""
+
+SQLITE_IDENTIFY = """SELECT '', '' FROM pragma_table_info('${table}') LIMIT 1"""

@@ -1,0 +1,95 @@
+"""A restore parks a shard, and a failover does not."""
+
+import time
+
+import pytest
+
+import weir
+from weir._shard import ownership_of
+
+on_servers = pytest.mark.parametrize("store", ["psycopg2", "psycopg", "pymysql"], indirect=True)
+
+
+def replace_by_copy(store, table):
+    like = f"(LIKE {table} INCLUDING ALL)"
+    if "mysql" in store.driver:
+        like = f"LIKE {table}"
+        time.sleep(1.1)  # the server records a table's creation in whole seconds
+    for statement in (
+        f"CREATE TABLE copy {like}", f"INSERT INTO copy SELECT * FROM {table}", f"DROP TABLE {table}",
+        f"ALTER TABLE copy RENAME TO {table}",
+    ):
+        store.plain(statement)
+
+
+def loss_of(shard):
+    loss = ownership_of(shard).loss()
+    return loss and (loss.reason, loss.parks)
+
+
+@on_servers
+@pytest.mark.parametrize("confirms", [False, True])
+def test_a_lost_claim_parks_the_shard_only_after_a_restore(store, confirms):
+    def notice(shard):
+        if confirms:
+            assert not store.db._confirmation().confirmed([shard])
+        else:
+            with pytest.raises(weir.NotOwner):
+                store.write(shard, 0)
+        return loss_of(shard)
+
+    rewind = f"UPDATE weir_shard_fence SET epoch = epoch - 1 WHERE changefeed = '{store.group}'"
+    first, second = store.shard(10), store.shard(20)
+    store.write(first, 1)
+    store.plain(rewind)
+    assert notice(first) == ("SHARD_CLAIM_LOST", False)
+    store.write(second, 2)
+    store.plain(rewind)
+    replace_by_copy(store, "weir_shard_fence")
+    assert notice(second) == ("SHARD_TABLE_REPLACED", True)
+    store.write(store.shard(30), 3)
+    assert store.values() == [1, 2, 3]
+
+
+def test_a_shard_that_misses_the_table_of_the_fence_creates_nothing(store):
+    shard = store.shard(1)
+    store.write(shard, 1)
+    store.plain("DROP TABLE weir_shard_fence")
+    with pytest.raises(weir.NotOwner):
+        store.write(shard, 2)
+    assert loss_of(shard) == ("SHARD_TABLE_REPLACED", True)
+    with pytest.raises(Exception, match="weir_shard_fence"):
+        store.plain("DELETE FROM weir_shard_fence")
+    store.write(store.shard(2), 3)
+
+
+class Rewound(Exception):
+    pass
+
+
+@on_servers
+@pytest.mark.parametrize("restores", [False, True])
+def test_a_cursor_that_goes_back_parks_the_shard_only_after_a_restore(store, restores, monkeypatch):
+    shard, events = store.shard(1, "0", 1), store.made_up_events()
+    batches = []
+
+    def batch(tx, cursor):
+        batches.append(cursor.after.id)
+        if batches == [0]:
+            cursor.take(0, (0, 5))
+        elif cursor.after.id == 0:
+            raise Rewound
+
+    def repeat(shard, step, *_):
+        while batches != [0, 5]:
+            step()
+        store.plain(f"UPDATE weir_shard_cursor SET last_id = 0 WHERE group_name = '{store.group}'")
+        if restores:
+            replace_by_copy(store, "weir_shard_cursor")
+        for _ in range(3):
+            step()
+
+    monkeypatch.setattr("weir._sql.fenced.repeat", repeat)
+    with pytest.raises(weir.NotOwner if restores else Rewound):
+        store.db.consume(shard, "c", batch, **events)
+    assert loss_of(shard) == (("SHARD_TABLE_REPLACED", True) if restores else None)
