@@ -37,7 +37,7 @@ func TestAnOrdinaryConnectionIsRefusedWithTheLineToWrite(t *testing.T) {
 		owned, _ := r.own("w", 1)
 		plain, err := sql.Open(r.address())
 		require.NoError(t, err)
-		defer plain.Close()
+		defer func() { _ = plain.Close() }()
 		want := "SHARD_CONNECTION_UNSUPPORTED: .* write " + map[bool]string{true: "shardmysql", false: "shardpgx"}[r.isMySQL()] + `\.Open\(`
 		require.Regexp(t, want, shardsql.Do(t.Context(), plain, owned[0], mustNotRun[*sql.Tx](t)))
 		mixed := shardsql.Adapt(r.db, func(ctx context.Context) (*sql.Tx, error) { return plain.BeginTx(ctx, nil) }, func(tx *sql.Tx) *sql.Tx { return tx })

@@ -80,9 +80,9 @@ func (c Claimer) PrepareHolds(ctx context.Context) (obstacle string, err error) 
 		return c.store.useFunctions(ctx)
 	case MySQL:
 		return "", c.store.readLockNames(ctx)
-	default:
-		return "", nil
+	case SQLite:
 	}
+	return "", nil
 }
 
 // Guard returns the guard for a transaction of an owner whose claim is complete.
