@@ -138,7 +138,7 @@ func (o *owner) consume(ctx context.Context, pool *shardsql.Pool[reportingTx], w
 			return err
 		}
 		for _, id := range read {
-			if cursor.Take(uint64(number), shardsql.Position{ID: id}) { //nolint:gosec // it is not negative
+			if cursor.Take(uint64(number), shardsql.Position{ID: id}) {
 				taken = append(taken, id)
 			}
 		}
