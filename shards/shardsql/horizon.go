@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/shards/internal/sqlfence"
 	"github.com/weir-project/weir/shards/internal/worker"
 )
@@ -49,6 +50,9 @@ func (l *lookout) horizon(ctx context.Context) (sqlfence.Horizon, error) {
 	if l.horizons == nil {
 		return sqlfence.NoHorizon(), nil
 	}
+	if first {
+		l.horizons.Join(clock.Wall())
+	}
 	l.missing = false
 	if first || l.needsProbe() {
 		if err := l.probe(ctx); err != nil {
@@ -64,7 +68,7 @@ func (l *lookout) needsProbe() bool {
 	if l.held <= l.horizons.Current().ID {
 		return false
 	}
-	return l.horizons.TakeTurn(l.now()) || l.now()-l.heldSince >= ownProbeAfter
+	return l.horizons.TakeTurn(clock.Wall()) || l.now()-l.heldSince >= ownProbeAfter
 }
 
 func (l *lookout) inspect(ctx context.Context) error {

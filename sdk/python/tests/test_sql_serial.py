@@ -250,6 +250,16 @@ def test_the_horizon_rises_as_the_writers_of_each_maximum_end():
     assert [see(h, 8, "1@a"), see(h, 9), see(h, 9, "1@a", server=2)] == [0, 9, 0], "the database has gone back"
 
 
+def test_a_new_consumer_takes_over_only_a_recent_horizon():
+    h = Horizons()
+    h.join(0)
+    see(h, 9)
+    h.join(0.001)
+    assert see(h, 10, "1@a") == 9
+    h.join(60)
+    assert see(h, 10, "1@a") == 0
+
+
 def test_the_horizon_ignores_a_probe_that_another_has_overtaken():
     h = Horizons()
     slow = h.version

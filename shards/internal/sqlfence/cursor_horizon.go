@@ -15,8 +15,12 @@ import (
 //
 // Invariant: a snapshot that is taken after Horizons.Current has returned sees every event up to that horizon that will ever commit.
 
-// probeGap is the time for which one shard's probe also serves the others. A read of pg_locks briefly blocks the server's lock manager.
-const probeGap = 5 * time.Millisecond
+const (
+	// probeGap is the time for which one shard's probe also serves the others. A read of pg_locks briefly blocks the server's lock manager.
+	probeGap = 5 * time.Millisecond
+	// staleAfter is the time without a probe in which a dump may have been restored.
+	staleAfter = time.Second
+)
 
 // Horizon is the highest id that a transaction may take.
 type Horizon struct {
@@ -48,7 +52,7 @@ type Horizons struct {
 	pending []sighting
 	// version counts the changes. Of two probes that overlap, nobody knows which has read the locks later, so only the first to end counts.
 	version uint64
-	probed  time.Duration
+	probed  time.Time
 }
 
 // Current returns the horizon for a transaction that has yet to begin.
@@ -59,14 +63,26 @@ func (h *Horizons) Current() Horizon {
 }
 
 // TakeTurn reports whether a probe is due, and if so, leaves it to the caller.
-func (h *Horizons) TakeTurn(now time.Duration) bool {
+func (h *Horizons) TakeTurn(now time.Time) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if now-h.probed < probeGap {
+	if now.Sub(h.probed) < probeGap {
 		return false
 	}
 	h.probed = now
 	return true
+}
+
+// Join precedes a consumer's first probe. That consumer has no earlier position by which it could notice a restore, so it takes over only a
+// horizon that others are following.
+func (h *Horizons) Join(now time.Time) {
+	h.mu.Lock()
+	stale := now.Sub(h.probed) >= staleAfter
+	h.probed = now
+	h.mu.Unlock()
+	if stale {
+		h.Forget()
+	}
 }
 
 // Forget is for a database that may have gone back in time, and would then issue ids below the horizon again.

@@ -3,6 +3,7 @@ package sqlfence
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -34,6 +35,17 @@ func TestHorizonIsForgottenWhenTheDatabaseGoesBack(t *testing.T) {
 	require.Zero(t, h.see(1, 8, "1@a"))
 	require.EqualValues(t, 9, h.see(1, 9))
 	require.Zero(t, h.see(2, 9, "1@a"))
+}
+
+func TestANewConsumerTakesOverOnlyARecentHorizon(t *testing.T) {
+	var h Horizons
+	now := time.Unix(1, 0)
+	h.Join(now)
+	h.see(1, 9)
+	h.Join(now.Add(time.Millisecond))
+	require.EqualValues(t, 9, h.see(1, 10, "1@a"))
+	h.Join(now.Add(time.Minute))
+	require.Zero(t, h.see(1, 10, "1@a"))
 }
 
 func TestHorizonIgnoresAProbeThatAnotherHasOvertaken(t *testing.T) {

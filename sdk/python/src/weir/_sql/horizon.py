@@ -15,6 +15,8 @@ from typing import NamedTuple
 
 # For how long one shard's probe also serves the others. A read of pg_locks briefly blocks the server's lock manager.
 PROBE_GAP = 0.005
+# The time without a probe in which a dump may have been restored.
+STALE_AFTER = 1.0
 
 
 class Horizon(NamedTuple):
@@ -65,6 +67,18 @@ class Horizons:
                 return False
             self._probed = now
             return True
+
+    def join(self, now: float) -> None:
+        """Precedes a consumer's first probe.
+
+        That consumer has no earlier position by which it could notice a restore, so it takes over only a horizon that
+        others are following.
+        """
+        with self._lock:
+            is_stale = now - self._probed >= STALE_AFTER
+            self._probed = now
+        if is_stale:
+            self.forget()
 
     def forget(self) -> None:
         """Is for a database that may have gone back in time, and would then issue ids below the horizon again."""

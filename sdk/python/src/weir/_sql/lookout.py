@@ -102,6 +102,7 @@ class Lookout:
         for obstacle, in link.query(INSPECTIONS[link.kind], **self._events.values(link)):
             self._events.refuse(obstacle)
         if link.kind == "postgresql":
+            self._horizons.join(now())
             self._probe(link)
         self._kind = link.kind
 
