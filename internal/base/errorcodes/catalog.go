@@ -658,8 +658,8 @@ var catalog = []section{
 		},
 		{
 			"SHARD_STATEMENT_REFUSED",
-			"A Go function has sent a statement that could end its transaction on MySQL, such as DDL or `CALL`. Nothing was committed.",
-			"Run DDL outside the function. To [call a procedure](shards/sql.md#procedures-on-mysql), pass the option `shardsql.XA()`.",
+			"A statement could have ended its transaction on MySQL, as DDL does, or `CALL` in Go. Nothing was committed.",
+			"Run DDL outside the transaction. To [call a procedure](shards/sql.md#procedures-on-mysql) in Go, pass the option `shardsql.XA()`.",
 		},
 		{
 			"SHARD_CONNECTION_UNSUPPORTED",
