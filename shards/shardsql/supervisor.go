@@ -91,13 +91,13 @@ func newSupervisor(ctx context.Context, shard *worker.Shard, inline bool) *super
 	s.limited = s.endless
 	s.limited.Context = shard.Lasting() // the caller's context need not derive from the handler's
 	if deadline, ok := ctx.Deadline(); ok {
-		s.lasting, s.endLasting = context.WithDeadline(&s.limited, deadline) //nolint:gosec // finish calls it
+		s.lasting, s.endLasting = context.WithDeadline(&s.limited, deadline)
 	} else {
-		s.lasting, s.endLasting = context.WithCancel(&s.limited) //nolint:gosec // the same
+		s.lasting, s.endLasting = context.WithCancel(&s.limited)
 	}
 	s.waiting, s.endWaiting = s.lasting, s.endLasting
 	if ctx.Done() != nil {
-		s.waiting, s.endWaiting = context.WithCancel(s.lasting) //nolint:gosec // it ends with lasting
+		s.waiting, s.endWaiting = context.WithCancel(s.lasting)
 	}
 	return s
 }
@@ -257,7 +257,7 @@ func (s *supervisor) begin(owner *sqlfence.Owner, begin beginFunc, conn *sql.Con
 	s.mu.Lock()
 	s.beginning = true
 	if !s.inline || conn == nil {
-		ctx, s.endAttempt = context.WithCancel(ctx) //nolint:gosec // endTransaction calls it
+		ctx, s.endAttempt = context.WithCancel(ctx)
 	}
 	s.mu.Unlock()
 	defer func() {

@@ -36,7 +36,8 @@ func (unsupportedError) Unwrap() error { return ErrUnavailable }
 
 // notWrapped names the line that opens a wrapped connection. subject is what the application has to open with it.
 func (d Dialect) notWrapped(subject string) error {
-	line := `shardmysql.Open(dsn) instead of sql.Open("mysql", dsn), or shardmysql.NewConnector(config) instead of mysql.NewConnector(config)`
+	line := `shardmysql.Open(dsn) instead of sql.Open("mysql", dsn), or shardmysql.NewConnector(config) instead of mysql.NewConnector(config); ` +
+		"a shard's transactions then run in parallel, so add FOR UPDATE wherever one reads a row and then updates it"
 	if d == PostgreSQL {
 		line = `shardpgx.Open(url) instead of sql.Open("pgx", url), or shardpgx.NewPool(ctx, url) instead of pgxpool.New(ctx, url); ` +
 			"with a configuration of your own, call shardpgx.Configure(config) after you have set Tracer and AfterConnect"
