@@ -102,7 +102,11 @@ func (s *store) measure(b *testing.B, at database.Database) {
 			}, more...)...)
 		})
 	}
-	row("one update", update)
+	var xa []variant
+	if s.driver == "mysql" {
+		xa = append(xa, variant{"wrapped, XA", s.fenced(wrapped, update, manyClients, shardsql.XA())})
+	}
+	row("one update", update, xa...)
 	row("one read", s.read, variant{"wrapped, ReadOnly", s.fenced(wrapped, s.read, manyClients, shardsql.ReadOnly())})
 	row("four statements", func(ctx context.Context, tx *sql.Tx) error {
 		return errors.Join(s.read(ctx, tx), s.read(ctx, tx), update(ctx, tx), insert(ctx, tx))
