@@ -62,5 +62,5 @@ func (t pgxTx[Tag]) Exec(ctx context.Context, statement string, arguments ...any
 	return tag.RowsAffected(), nil
 }
 
-// Interrupt does nothing, because pgx is not safe for concurrent use. All its calls end with their context instead.
+// Interrupt does nothing, because pgx is not safe for concurrent use. Its calls end with their context or their connection.
 func (pgxTx[Tag]) Interrupt() {}
