@@ -32,6 +32,7 @@ func Properties() map[string]string {
 		"every shard makes progress":                         "No shard goes without a committed write for long, except during a restore.",
 		"every shard has a working owner":                    "Each gap in a shard's work is within its bound, and health, counts and metrics agree with the ledgers.",
 		"ledgers and database agree":                         "Each acknowledged write is in the database, and each write there is in its worker's ledger.",
+		"the cursor handles each committed event once":       "Each committed event is handled in one committed transaction, and no other event is.",
 		"a successor shuts out earlier owners":               "No earlier owner passes Check, nor commits unless a failover has lost the successor's claim.",
 		"work continues without the cluster":                 "In failsafe mode, an owner that commits during an outage does so until its end.",
 		"faults take effect":                                 "Killed processes exit, and partitioned agents stop writing within a lease.",
