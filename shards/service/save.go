@@ -99,8 +99,10 @@ func (o *ownership) persist(attempt func(context.Context) (done bool, err error)
 			if done {
 				return
 			}
-			if err != nil && ctx.Err() == nil {
-				o.saveError.Store(&err)
+			if err != nil {
+				if !errors.Is(err, context.Canceled) { // that would only hide the store's last error
+					o.saveError.Store(&err)
+				}
 				_ = clock.Sleep(ctx, clock.SystemTimers{}, delay) // it ends early only with the ownership
 				delay = min(2*delay, lastRetry)
 			}
