@@ -75,9 +75,12 @@ func (c *claim) complete(ctx context.Context, l *link) error {
 	}
 	type slotsKey struct{}
 	owner.Slots, _ = loadOrCreate(c.shard.Claims(), slotsKey{}, func() *sqlfence.Slots { return &sqlfence.Slots{} })
+	failed, _ := c.shard.Notes().Load(l.db)
+	owner.Failed, _ = failed.(*sqlfence.Trace)
 	if err := c.persist(ctx, l, owner); err != nil {
 		return fmt.Errorf("claim shard %q: %w", work.Shard, err)
 	}
+	c.shard.Notes().Store(l.db, owner.Trace())
 	c.shard.NoteClaim()
 	c.owner.Store(owner)
 	c.shard.ClearStall(c)

@@ -59,6 +59,15 @@ func (p *Pool[T]) Consume(
 	c := &consumer[T]{pool: p, shard: s, name: name, fn: fn, options: options}
 	c.lookout = lookout{shard: shard, cursor: name, events: sqlfence.Events(events), db: p.db, connect: c.onConnection}
 	defer c.lookout.endWait()
+	type noteKey struct {
+		db   *sql.DB
+		name string
+	}
+	if earlier, ok := shard.Notes().Load(noteKey{p.db, name}); ok { // a restore since an earlier call must not go unnoticed
+		c.rows, _ = earlier.(*sqlfence.Cursor)
+		c.moved = true
+	}
+	defer func() { shard.Notes().Store(noteKey{p.db, name}, c.rows) }()
 	return repeat(ctx, s, options, c.step)
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/shards"
+	"github.com/weir-project/weir/shards/internal/worker"
 	"github.com/weir-project/weir/shards/shardsql"
 )
 
@@ -69,6 +70,35 @@ func TestALostClaimParksTheShardOnlyAfterARestore(t *testing.T) {
 		require.ErrorContains(t, r.write(r.db, s), "SHARD_TABLE_REPLACED")
 		require.NoError(t, r.write(r.db, r.resumeParked(s, next)))
 	})
+}
+
+// The restore makes the handler fail, and has replaced Weir's tables before the retry.
+func TestARestoreBetweenTwoAttemptsParksTheShard(t *testing.T) {
+	for name, c := range map[string]struct {
+		rewind, table string
+		parks         bool
+	}{
+		"an older claim":   {"UPDATE weir_shard_fence SET epoch = epoch - 1", "weir_shard_fence", true},
+		"an older cursor":  {"UPDATE weir_shard_cursor SET last_id = 0", "weir_shard_cursor", true},
+		"only a new table": {"DELETE FROM writes", "weir_shard_fence", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			each(t, restorable, func(t *testing.T, r *rig) {
+				next, _ := r.worker("w", 1)
+				s := next()
+				require.NoError(t, r.consumeUpTo(5, s))
+				r.exec(c.rewind)
+				r.replaceByCopy(c.table)
+				require.Error(t, (*worker.Shard)(s).Lose("HANDLER_FAILED", "the table of events is missing"))
+				s = next()
+				if c.parks {
+					require.ErrorContains(t, r.consumeUpTo(10, s), "SHARD_TABLE_REPLACED")
+					s = r.resumeParked(s, next)
+				}
+				require.NoError(t, r.consumeUpTo(10, s))
+			})
+		})
+	}
 }
 
 func TestAShardThatMissesTheFencesTableCreatesNothing(t *testing.T) {

@@ -148,10 +148,14 @@ func (e *Evaluator) parked(c *census) Finding {
 			Cause: advice.Sentence(why), Detail: why, NextStep: "Resume the shard when it should run again.", Command: e.shardCommand("resume", t),
 		}
 	}
+	next := "Correct that error in the worker, then resume the group."
+	if reason := t.table.Parked.Reason; reason == "SHARD_TABLE_REPLACED" || reason == "SHARD_CURSOR_LOST" {
+		next = "If the database is being restored, wait until all of its tables are back. Then resume the group."
+	}
 	return Finding{
 		Reason: fsm.ShardParked.String(), NeedsAction: true, SinceMS: t.sinceMS, Detail: e.describeFailure("parked", t, c.shards),
 		Summary: e.summarize(t.count, c, "parked by a fatal error"), Cause: e.failureCause(t),
-		NextStep: "Correct that error in the worker, then resume the group.", Command: "weir group resume " + e.group.Name,
+		NextStep: next, Command: "weir group resume " + e.group.Name,
 	}
 }
 

@@ -1,11 +1,13 @@
 """A restore parks a shard, and a failover does not."""
 
 import time
+from contextlib import suppress
 
 import pytest
 
 import weir
 from weir._shard import ownership_of
+from weir.testing import eventually
 
 on_servers = pytest.mark.parametrize("store", ["psycopg2", "psycopg", "pymysql"], indirect=True)
 
@@ -49,6 +51,38 @@ def test_a_lost_claim_parks_the_shard_only_after_a_restore(store, confirms):
     assert notice(second) == ("SHARD_TABLE_REPLACED", True)
     store.write(store.shard(30), 3)
     assert store.values() == [1, 2, 3]
+
+
+@on_servers
+@pytest.mark.parametrize("table, change, parks", [
+    ("weir_shard_fence", "epoch = epoch - 1 WHERE changefeed", True),
+    ("weir_shard_cursor", "last_id = 0 WHERE group_name", True),
+    ("weir_shard_fence", "epoch = epoch WHERE changefeed", False),
+])
+def test_a_restore_between_two_attempts_parks_the_shard(store, weir_cluster, table, change, parks):
+    events, attempts = store.made_up_events(), []
+
+    def batch(tx, cursor):
+        if cursor.after.id == 5:
+            raise Rewound
+        cursor.take(0, (0, 5))
+
+    def handler(shard):
+        with suppress(Rewound):
+            store.db.consume(shard, "c", batch, **events)
+        attempts.append(shard.token)
+        if len(attempts) == 1:
+            store.plain(f"UPDATE {table} SET {change} = '{store.group}'")
+            replace_by_copy(store, table)
+            raise RuntimeError("the table of events is missing")
+        shard.stopping.wait()
+
+    def is_parked():
+        return weir_cluster.command("group", "shards", store.group)["shards"][0].get("parked", False)
+
+    weir_cluster.start(handler, store.group, count=1)
+    eventually(lambda: len(attempts) == 2 or (attempts and is_parked()))
+    assert is_parked() == parks
 
 
 def test_a_shard_that_misses_the_table_of_the_fence_creates_nothing(store):

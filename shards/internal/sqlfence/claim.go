@@ -29,6 +29,9 @@ func (o *Owner) WithClaimer(ctx context.Context, conn *sql.Conn, fn func(Claimer
 // Claim advances the claim as far as it can without waiting. If it returns neither rows nor an error, no earlier owner of any of the keys
 // can commit, provided that its count is known; see [Claimer.RevokeUnknown]. Otherwise transactions have locked those rows.
 func (c Claimer) Claim(ctx context.Context) (locked []Row, err error) {
+	if err := c.store.checkFailed(ctx); err != nil {
+		return nil, err
+	}
 	for range maxSteps {
 		var found survey
 		found, err = c.store.survey(ctx)

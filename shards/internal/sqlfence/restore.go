@@ -11,6 +11,7 @@ import (
 //
 // Both make a claim or a cursor go back, and a table may be missing for too short a time to be seen. So an owner notes which table it has
 // used. A restore leaves another table of that name on the same server, whereas a failover leads to the same table, or to another server.
+// The restore of the application's tables often makes the handler fail first, so a retry continues from the notes of the failed owner.
 
 // ErrTableReplaced means that one of Weir's tables has vanished while the owner was using it.
 var ErrTableReplaced = errors.New("SHARD_TABLE_REPLACED")
@@ -41,6 +42,31 @@ func (s store) checkSame(ctx context.Context, table string, earlier tableID) err
 	now, err := s.identify(ctx, table)
 	if err == nil && now.replaces(earlier) {
 		return s.tableReplaced(table)
+	}
+	return err
+}
+
+// Trace is what a complete claim has left in the database.
+type Trace struct {
+	table tableID
+	token uint64
+}
+
+// Trace is valid after [Claimer.PrepareHolds].
+func (o *Owner) Trace() *Trace { return &Trace{o.table, o.Token} }
+
+// checkFailed returns ErrTableReplaced if a restore has undone the claim of the failed owner. A table that has only been rebuilt has it still.
+func (s store) checkFailed(ctx context.Context) error {
+	if s.Failed == nil {
+		return nil
+	}
+	now, err := s.identify(ctx, Table)
+	if err != nil || !now.replaces(s.Failed.table) {
+		return err
+	}
+	rows, err := s.read(ctx, s.isOneOf(s.ownerRow(s.Shard))+" AND epoch >= "+decimal(s.Failed.token))
+	if err == nil && len(rows) == 0 {
+		return s.tableReplaced(Table)
 	}
 	return err
 }

@@ -53,6 +53,7 @@ func (r *runner) Run(_, soft context.Context) noderuntime.FinalReport {
 		go r.watchPermit()
 	}
 
+	r.takeNotes()
 	r.beginProgress()
 	r.worker.census.begin(r.Shard)
 	r.worker.Lag.request()
@@ -116,6 +117,7 @@ func (r *runner) call(ctx context.Context, returned chan<- noderuntime.FinalRepo
 		// Goroutines that the handler has left behind must fail their checks before a successor can start.
 		_ = r.Lose(reasonReturned, "the shard's handler has returned, so this worker no longer owns the shard")
 		r.endProgress(report)
+		r.leaveNotes(report)
 		returned <- report
 	}()
 	report = r.classify(ctx, r.handle(ctx))

@@ -48,6 +48,7 @@ type Worker struct {
 
 	census    census
 	fruitless fruitlessRuns
+	leftNotes leftNotes
 	refuted   atomic.Pointer[lapse] // see InFailsafe
 	transacts atomic.Bool
 }

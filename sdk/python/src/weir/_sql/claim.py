@@ -7,7 +7,7 @@ from weir._errors import NotOwner, WeirError, describe
 from weir._keys import Keys
 from weir._shard import Loss, ownership_of
 from weir._sql import restore, statements as sql
-from weir._sql.dialects import CLAIM_LOST, Link, Row, unreadable
+from weir._sql.dialects import CLAIM_LOST, Link, Row, TableID, unreadable
 from weir._sql.failures import Failure, classify
 
 # How many rows one statement names.
@@ -44,6 +44,12 @@ class Claimer:
             else:
                 break
         return locked
+
+    def check_failed(self, table: TableID, token: int) -> None:
+        """Parks the shard if a restore has undone a failed owner's claim. A table that was only rebuilt has it."""
+        if restore.identify(self._link, sql.TABLE).replaces(table):
+            if not self._read(f"{self._is_one_of([self._link.owner_row])} AND epoch >= {token}"):
+                raise restore.replaced(self._link, sql.TABLE)
 
     def explain(self, missing: Exception | None) -> Exception:
         """Says why a transaction has not found its token in the owner row, or has found an object missing."""

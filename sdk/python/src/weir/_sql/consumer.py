@@ -4,6 +4,7 @@ import math
 import re
 import secrets
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 
 from weir._errors import NotOwner, describe
 from weir._keys import Keys
@@ -32,16 +33,23 @@ class Unreadable(Exception):
     """The table is probably missing, and a transaction cannot create it."""
 
 
+@dataclass
+class Seen:
+    """The shard's own row as last read, and so committed. It outlives a call of `consume`, to notice a restore."""
+
+    position: Position | None = None
+    table: TableID | None = None
+
+
 class Consumer:
-    def __init__(self, name: str) -> None:
+    def __init__(self, name: str, seen: Seen) -> None:
         if not re.fullmatch(r"[A-Za-z0-9_.-]{1,64}", name):
             raise misused(f"{name!r} cannot name a cursor; use 1 to 64 letters, digits, dots, hyphens or underscores")
         self._name = name
         # These rows have no writer while the owner can commit, because its claim has fenced them.
         self._inherited: Inherited | None = None
         self._expected: Position | None = None  # in the shard's own row
-        self._seen: Position | None = None  # the same as last read, and so committed
-        self._table: TableID | None = None
+        self._seen = seen
         self._creation: str | None = None  # the result of create_table
         self._new_origin = secrets.token_hex(8)
 
@@ -90,12 +98,13 @@ class Consumer:
         return cursor
 
     def _notice_restore(self, link: Link, stored: Position | None) -> None:
-        has_gone_back = self._seen is not None and (stored is None or stored < self._seen)
+        seen = self._seen
+        has_gone_back = seen.position is not None and (stored is None or stored < seen.position)
         if has_gone_back:
-            restore.check_same(link, TABLE, self._table)
-        if has_gone_back or not self._table:
-            self._table = restore.identify(link, TABLE)
-        self._seen = stored
+            restore.check_same(link, TABLE, seen.table)
+        if has_gone_back or not seen.table:
+            seen.table = restore.identify(link, TABLE)
+        seen.position = stored
 
     def _verify_inherited(self, link: Link, inherited: Inherited, stored: Position) -> None:
         """Checks the rows that have let the transaction skip events. Once the own row has passed them, there are none.
@@ -164,8 +173,9 @@ class Consumer:
         return restore.park(
             link, "SHARD_CURSOR_LOST",
             f'the shard has used the cursor "{self._name}", which the database no longer has; restore the table '
-            f"{TABLE}, and then run `weir group resume {link.shard.group}`. To handle all events again on purpose, "
-            "rename the cursor before that, or apply the output of `weir sql ddl`, grant access again, and run: "
+            f"{TABLE}, or wait for a restore that is under way, and then run `weir group resume {link.shard.group}`. "
+            "To handle all events again on purpose, rename the cursor before that, or apply the output of "
+            "`weir sql ddl`, grant access again, and run: "
             + link.expand(statement, **self._values(link, -1, [ANY_ORIGIN])),
         )
 

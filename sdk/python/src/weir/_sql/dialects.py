@@ -50,6 +50,9 @@ class TableID(NamedTuple):
     server: str
     table: str
 
+    def replaces(self, earlier: "TableID") -> bool:
+        return self.server == earlier.server and self.table != earlier.table
+
 
 @dataclass
 class Owner:

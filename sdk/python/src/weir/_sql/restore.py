@@ -2,7 +2,8 @@
 
 A dump is restored one table after another. A shard that continued as soon as Weir's tables were back would lose what
 it writes to the later ones, so it waits for a person. A restore leaves another table of the same name on the same
-server, whereas a failover leads to the same table, or to another server.
+server, whereas a failover leads to the same table, or to another server. The restore of the application's tables often
+makes the handler fail first, so a retry continues from the notes of the failed owner.
 """
 
 from weir._errors import NotOwner
@@ -20,7 +21,7 @@ def identify(link: Link, table: str) -> TableID:
 def check_same(link: Link, table: str, earlier: TableID | None) -> None:
     """Is for an owner whose rows have gone back."""
     found = identify(link, table)
-    if earlier and found.server == earlier.server and found.table != earlier.table:
+    if earlier and found.replaces(earlier):
         raise replaced(link, table)
 
 
