@@ -87,7 +87,8 @@ func etcdAdmissions(ctx context.Context, b *bench) error {
 }
 
 // Weir's batches are compared with both of etcd's rates.
-func againstSingle() results.Spec  { return rate("batched admissions against single transactions", 15) }
+func againstSingle() results.Spec { return rate("batched admissions against single transactions", 15) }
+
 func againstBatched() results.Spec { return rate("batched admissions against batched transactions", 0) }
 
 func weirBatches(ctx context.Context, b *bench) error {

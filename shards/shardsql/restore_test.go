@@ -145,9 +145,10 @@ func TestACursorThatGoesBackParksTheShardOnlyAfterARestore(t *testing.T) {
 						stolen = true
 						event.Go(func() {
 							conn, err := db.Conn(t.Context())
-							assert.NoError(t, err)
-							c.event(r)
-							assert.NoError(t, conn.Close())
+							if assert.NoError(t, err) {
+								c.event(r)
+								assert.NoError(t, conn.Close())
+							}
 						})
 					}
 					return nil

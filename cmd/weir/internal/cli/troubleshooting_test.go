@@ -144,10 +144,10 @@ func (s *stage) serve(name string, config service.Config[int], handle func(*serv
 
 // outage is the error of a store that returns when the test ends, because a service would not shut down before that.
 func (s *stage) outage() error {
-	if s.t.Context().Err() != nil {
-		return nil
+	if s.t.Context().Err() == nil {
+		return errRefused
 	}
-	return errRefused
+	return nil
 }
 
 func (s *stage) sqlite() *sql.DB {
