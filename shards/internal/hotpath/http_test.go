@@ -42,8 +42,9 @@ func BenchmarkHTTP(b *testing.B) {
 func serve(b *testing.B, cluster *shardstest.Cluster, handler http.Handler) *httptest.Server {
 	server := httptest.NewUnstartedServer(nil)
 	svc, err := service.New(service.Config[int]{
-		Worker: worker(cluster, shards.Config{Group: "web", Count: 1, Address: server.Listener.Addr().String()}),
-		Load:   func(context.Context, shards.Assignment) (int, error) { return 0, nil },
+		Worker:  worker(cluster, shards.Config{Group: "web", Count: 1, Address: server.Listener.Addr().String()}),
+		Load:    func(context.Context, shards.Assignment) (int, error) { return 0, nil },
+		CatchUp: service.NoCatchUp[int],
 	})
 	require.NoError(b, err)
 	server.Config.Handler = svc.HTTP(func(*http.Request) string { return "key" }, handler)
