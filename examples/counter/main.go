@@ -41,7 +41,7 @@ func main() {
 		log.Fatal("usage: counter NAME FILE")
 	}
 	ctx, _ := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	db, err := sql.Open("sqlite", os.Args[2]+"?_pragma=busy_timeout(5000)&_pragma=synchronous(off)")
+	db, err := sql.Open("sqlite", os.Args[2]+"?_pragma=busy_timeout(5000)")
 	if err != nil {
 		log.Fatal(err)
 	}
