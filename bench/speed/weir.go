@@ -43,6 +43,8 @@ func (b *bench) withWeir(ctx context.Context, flags []string, use func(*weirClus
 		command := []string{b.weir, "server", "--id", id, "--data", filepath.Join(c.dir, id), "--peer", strings.Join(peers, ",")}
 		if own := c.certificate(id, identity.Server); b.shape.tls {
 			command = append(command, "--tls-ca", own.CA, "--tls-cert", own.Cert, "--tls-key", own.Key)
+		} else {
+			command = append(command, "--plaintext")
 		}
 		if b.profiles {
 			command = append(command, "--metrics", b.address(i, 2))

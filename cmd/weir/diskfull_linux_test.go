@@ -128,7 +128,7 @@ func startDiskCluster(t *testing.T) *diskCluster {
 	for i, fileSystem := range []string{"tmpfs", "ext4", "xfs"} {
 		s := &diskServer{id: fmt.Sprint("s", i+1), address: addresses[i], mount: t.TempDir(), fileSystem: fileSystem}
 		s.args = []string{
-			"server", "--id", s.id, "--data", filepath.Join(s.mount, "data"), "--snapshot-threshold", "200", "--snapshot-interval", "1s",
+			"server", "--plaintext", "--id", s.id, "--data", filepath.Join(s.mount, "data"), "--snapshot-threshold", "200", "--snapshot-interval", "1s",
 		}
 		for p := range 3 {
 			s.args = append(s.args, fmt.Sprintf("--peer=s%d=%s=%s", p+1, addresses[3+p], addresses[p]))

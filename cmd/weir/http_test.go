@@ -43,7 +43,7 @@ func runBash(t *testing.T, dir, script string, env ...string) string {
 func startHTTPServer(t *testing.T, files identity.Files, flags ...string) (address string, server *process.Process) {
 	raft := process.FreeAddresses(t, 1)[0]
 	server = startWeir(t, append([]string{
-		"server", "--id", "s1", "--data", t.TempDir(), "--peer", "s1=" + raft + "=127.0.0.1:0", "--http", "127.0.0.1:0",
+		"server", "--plaintext", "--id", "s1", "--data", t.TempDir(), "--peer", "s1=" + raft + "=127.0.0.1:0", "--http", "127.0.0.1:0",
 		"--disk-reserve", "0", "--tls-ca=" + files.CA, "--tls-cert=" + files.Cert, "--tls-key=" + files.Key,
 	}, flags...)...)
 	server.AwaitOutput(t, "serving:")

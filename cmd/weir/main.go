@@ -38,8 +38,8 @@ func run() int {
 	ctx, _ := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	return cli.Run(ctx, cli.Env{
 		Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Terminal: terminal(), User: userName(), Getenv: os.Getenv,
-		Interactive: interactive(),
-		Connect:     client.New, Server: serve.ServerWaitingForSpace, Agent: serve.Agent, Supervise: serve.Supervise, Dev: dev.Run,
+		Interactive: interactive(), Certificates: cli.PackagedCertificates,
+		Connect: client.New, Server: serve.ServerWaitingForSpace, Agent: serve.Agent, Supervise: serve.Supervise, Dev: dev.Run,
 	}, os.Args[1:])
 }
 

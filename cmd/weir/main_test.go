@@ -128,7 +128,7 @@ func TestBadStart(t *testing.T) {
 		args []string
 		says string
 	}{
-		{[]string{"server", "--id", "s1", "--data", filepath.Join(t.TempDir(), "d"), "--peer", "s1=192.0.2.1:1=192.0.2.1:2"}, "loopback"},
+		{[]string{"server", "--id", "s1", "--data", filepath.Join(t.TempDir(), "d"), "--peer", "s1=192.0.2.1:1=192.0.2.1:2"}, "TLS_REQUIRED"},
 		{[]string{"node", "list", "--servers", process.FreeAddresses(t, 1)[0], "--timeout", "2s"}, "UNREACHABLE"},
 	} {
 		p := startWeir(t, c.args...)

@@ -38,7 +38,7 @@ func newSmallCluster(t *testing.T, flags ...string) smallCluster {
 	t.Cleanup(api.Close)
 	return smallCluster{
 		server: append([]string{
-			"server", "--id", "s1", "--data", t.TempDir(), "--peer", "s1=" + a[0] + "=" + a[1], "--health", a[2], "--disk-reserve", "0",
+			"server", "--plaintext", "--id", "s1", "--data", t.TempDir(), "--peer", "s1=" + a[0] + "=" + a[1], "--health", a[2], "--disk-reserve", "0",
 		}, flags...),
 		agent: append([]string{
 			"agent", "--supervise", "--node", "n1", "--data", t.TempDir(), "--servers", a[1], "--health", a[3],

@@ -23,7 +23,7 @@ import (
 func TestSystemdNotifications(t *testing.T) {
 	t.Parallel()
 	a := process.FreeAddresses(t, 4)
-	server := "--id s1 --peer s1=" + a[0] + "=" + a[1] + " --peer s2=" + a[2] + "=" + a[3]
+	server := "--plaintext --id s1 --peer s1=" + a[0] + "=" + a[1] + " --peer s2=" + a[2] + "=" + a[3]
 	for _, tc := range []struct{ role, flags string }{
 		{"server", server}, {"server", server + " --agent"}, {"agent", "--node n1 --servers " + a[1]},
 	} {

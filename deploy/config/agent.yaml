@@ -24,7 +24,7 @@ metrics: 127.0.0.1:7481
 # /healthz and /readyz. They need no certificate, on any address.
 # health: ":7521"
 
-# Any other address off loopback needs certificates; see weir-tls(1). The user weir must own the key.
-# tls-ca: /etc/weir/ca.crt
-# tls-cert: /etc/weir/n1.agent.crt
-# tls-key: /etc/weir/n1.agent.key
+# The package creates these certificates. For your own, see weir-tls(1). The user weir must own the key.
+tls-ca: /etc/weir/tls/ca.crt
+tls-cert: /etc/weir/tls/n1.agent.crt
+tls-key: /etc/weir/tls/n1.agent.key

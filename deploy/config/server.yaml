@@ -1,7 +1,7 @@
 # Settings of `weir server`: any flag of weir-server(1), without the dashes. Apply changes with: systemctl restart weir-server
 # For log-level, systemctl reload is enough.
 #
-# These defaults create a cluster of one server on loopback, which every local user can control. For several machines, set id,
+# These defaults create a cluster of one server on loopback, which root administers. For several machines, set id,
 # peer and the certificates BEFORE the first start, which fixes the id and the founding members.
 
 id: s1
@@ -25,7 +25,7 @@ metrics: 127.0.0.1:7461
 # /healthz and /readyz. They need no certificate, on any address.
 # health: ":7501"
 
-# Any other address off loopback needs certificates; see weir-tls(1). The user weir must own the key.
-# tls-ca: /etc/weir/ca.crt
-# tls-cert: /etc/weir/s1.server.crt
-# tls-key: /etc/weir/s1.server.key
+# The package creates these certificates. For your own, see weir-tls(1). The user weir must own the key.
+tls-ca: /etc/weir/tls/ca.crt
+tls-cert: /etc/weir/tls/s1.server.crt
+tls-key: /etc/weir/tls/s1.server.key

@@ -34,6 +34,11 @@ func (c *Cluster) serverArgs(name string, me address, peers ...address) []string
 	return c.common(name, args)
 }
 
+// serverEnvironment has the settings that older releases would reject as flags.
+func (*Cluster) serverEnvironment() []string {
+	return []string{"WEIR_PLAINTEXT=true"}
+}
+
 // agent returns the process of an agent, or of the group worker that takes its place.
 func (c *Cluster) agent(name string) *Process {
 	if c.config.Group == "" {

@@ -209,6 +209,9 @@ func (c *Cluster) process(role Role, name string, args []string) *Process {
 		Name: name, Role: role, LogFile: filepath.Join(c.config.Dir, name+".log"),
 		binary: c.config.Binary, args: args, dir: c.config.Dir, env: c.config.Env, piped: c.config.PipeOutput,
 	}
+	if role == ServerRole {
+		p.env = slices.Concat(p.env, c.serverEnvironment())
+	}
 	if c.config.Hosts != nil {
 		p.on = func(start func() error) error { return c.config.Hosts.On(name, start) }
 	}

@@ -149,7 +149,10 @@ var catalog = []section{
 		{"INTERNAL", "The server failed unexpectedly.", "Read the server's log."},
 	}},
 	{"Certificates and permissions", "", []entry{
-		{"TLS_REQUIRED", "The address is not loopback, or the server uses TLS.", "Pass [certificates](operate/certificates.md)."},
+		{
+			"TLS_REQUIRED", "The server uses TLS, the address is not loopback, or a server has neither certificates nor `plaintext`.",
+			"Pass [certificates](operate/certificates.md).",
+		},
 		{"TLS_NOT_ENABLED", "Only the client uses TLS.", "Enable it on the server, or unset `WEIR_TLS_*`."},
 		{"TLS_FILE_INVALID", "A file is missing, damaged, encrypted or mismatched.", "Fix the named file."},
 		{"TLS_FILE_EXISTS", "A file would be overwritten.", "Use `--force` for a certificate, or another `--out` for a CA."},

@@ -103,6 +103,11 @@ func CheckAddress(what, address string, self Identity, secure bool) error {
 		return nil
 	}
 	return errorf(ReasonRequired, "%s is %s", what, address).Because("only loopback addresses are allowed without TLS").
-		Next("run `weir tls ca` once and `weir tls issue %[1]s %[2]s`, then add --tls-ca tls/ca.crt --tls-cert tls/%[2]s.%[1]s.crt "+
-			"--tls-key tls/%[2]s.%[1]s.key", self.Role, self.Name)
+		Next("%s", self.HowToSecure())
+}
+
+// HowToSecure returns the steps that give a process of this identity its certificate.
+func (id Identity) HowToSecure() string {
+	return fmt.Sprintf("run `weir tls ca` once and `weir tls issue %[1]s %[2]s`, then add --tls-ca tls/ca.crt "+
+		"--tls-cert tls/%[2]s.%[1]s.crt --tls-key tls/%[2]s.%[1]s.key", id.Role, id.Name)
 }

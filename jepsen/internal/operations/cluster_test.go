@@ -87,8 +87,9 @@ func (c *testCluster) tls(identity string) client.TLSFiles {
 
 func (c *testCluster) environment(identity string) []string {
 	files := c.tls(identity)
-	// The restore tests need sources that have discarded their WAL.
-	return append(os.Environ(), "WEIR_REPLAY_WINDOW=0s", "WEIR_TLS_CA="+files.CA, "WEIR_TLS_CERT="+files.Cert, "WEIR_TLS_KEY="+files.Key)
+	// The restore tests need sources that have discarded their WAL. Older releases would reject plaintext as a flag.
+	return append(os.Environ(), "WEIR_REPLAY_WINDOW=0s", "WEIR_PLAINTEXT=true",
+		"WEIR_TLS_CA="+files.CA, "WEIR_TLS_CERT="+files.Cert, "WEIR_TLS_KEY="+files.Key)
 }
 
 // endpoint adds the server's number to the port, which keeps servers on loopback apart.

@@ -42,11 +42,11 @@ func threeMachines(t *testing.T) {
 }
 
 func (s *site) verifyPlaintextIsRejected() {
-	const loopback = "server --id s4 --peer s4=127.0.0.1:7421=127.0.0.1:7401 "
+	const loopback = "server --plaintext --id s4 --peer s4=127.0.0.1:7421=127.0.0.1:7401 "
 	s.sh("scp bin/weir root@s4:/usr/local/bin/")
 	rejected := 0
 	for _, command := range []string{
-		"server --id s4 --peer s4=192.0.2.4:7421=192.0.2.4:7401",
+		"server --plaintext --id s4 --peer s4=192.0.2.4:7421=192.0.2.4:7401",
 		loopback + "--raft 0.0.0.0:7421",
 		loopback + "--grpc 0.0.0.0:7401",
 		loopback + "--metrics 192.0.2.4:7441",

@@ -100,7 +100,7 @@ func TestAddresses(t *testing.T) {
 }
 
 func TestServerFlags(t *testing.T) {
-	r := runIn(t.Context(), shop(), "server", "--id", "s2", "--data", "/d", "--peer", "s1=h:11=h:1,s2=h:12=h:2", "--peer", "s3=h:13=h:3",
+	r := runIn(t.Context(), shop(), "server", "--plaintext", "--id", "s2", "--data", "/d", "--peer", "s1=h:11=h:1,s2=h:12=h:2", "--peer", "s3=h:13=h:3",
 		"--agent", "--profile", "fast", "--log-level", "warn")
 	require.Equal(t, ExitOK, r.code, r.stderr)
 	require.Equal(t, "h:12", r.server.RaftAddress)

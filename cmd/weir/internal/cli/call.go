@@ -33,6 +33,8 @@ type Env struct {
 	User string
 	// Getenv reads the environment, which is empty if Getenv is nil.
 	Getenv func(string) string
+	// Certificates is the directory [PackagedCertificates], or empty to ignore it.
+	Certificates string
 	// Connect opens a client to the servers.
 	Connect func(client.Config) (*client.Client, error)
 	// Server and Agent run until their context is canceled.
@@ -60,6 +62,7 @@ func (c *Connection) AfterApply(x *call) error {
 	if c.Timeout <= 0 {
 		return usage("--timeout %s is invalid", c.Timeout).Next("use a positive duration, for example 10s")
 	}
+	c.usePackagedCertificate(x, x.env.Certificates)
 	return nil
 }
 

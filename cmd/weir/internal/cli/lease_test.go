@@ -9,7 +9,7 @@ import (
 
 func TestLeaseFlag(t *testing.T) {
 	agent := []string{"agent", "--node", "n1", "--data", "/d", "--servers", "h:1", "--lease"}
-	server := []string{"server", "--id", "s1", "--data", "/d", "--peer", "s1=h:11=h:1", "--agent", "--lease"}
+	server := []string{"server", "--plaintext", "--id", "s1", "--data", "/d", "--peer", "s1=h:11=h:1", "--agent", "--lease"}
 	require.Equal(t, 200*time.Millisecond, runIn(t.Context(), shop(), append(agent, "200ms")...).agent.Lease)
 	r := runIn(t.Context(), shop(), append(server, "30s")...)
 	require.Equal(t, 30*time.Second, r.server.Lease)

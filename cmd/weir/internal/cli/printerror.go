@@ -12,6 +12,7 @@ import (
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/cmd/weir/internal/terminal"
 	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/identity"
 )
 
 // printError prints an error on standard error, as text or as one JSON document.
@@ -81,6 +82,8 @@ func (x *call) nextStep(e *client.Error, given string) string {
 			given = ""
 		}
 		return strings.TrimSpace(given + " To learn the outcome, run the same command with: --request-id " + again)
+	case e.Reason == identity.ReasonRequired && x.flags != nil && needsRoot(x.env.Certificates):
+		return "To administer the package's server, run the command with sudo. " + given
 	case given != "" || errors.Is(e, context.Canceled):
 		return given
 	case errors.Is(e, fs.ErrNotExist), errors.Is(e, fs.ErrPermission):

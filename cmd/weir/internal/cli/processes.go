@@ -14,9 +14,11 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/cmd/weir/internal/dev"
 	"github.com/weir-project/weir/cmd/weir/internal/serve"
 	"github.com/weir-project/weir/fence"
+	"github.com/weir-project/weir/internal/base/identity"
 )
 
 // process holds the flags that server and agent share.
@@ -82,6 +84,8 @@ type serverCmd struct {
 
 	ClusterFile string `type:"path" placeholder:"FILE" help:"Record the cluster id in this file, on another volume than --data. While it exists, the server founds no other cluster."`
 
+	Plaintext bool `help:"Allow the server to run without certificates, on loopback. Every account of this machine can then administer the cluster."`
+
 	HTTP          string `name:"http" placeholder:"HOST:PORT" help:"Serve the console and the HTTP/JSON API; needs TLS off loopback. Default: disabled."`
 	HTTPRateLimit int    `name:"http-rate-limit" default:"500" placeholder:"N" help:"With --http: calls per second that one client may make. Default: 500."`
 
@@ -144,7 +148,18 @@ func (c *serverCmd) Run(x *call) error {
 	case len(c.AllowDir)+len(c.AllowHost) > 0:
 		return usage("--allow-dir and --allow-host restrict an agent").Next("add --agent, or pass them to weir agent")
 	}
+	if cfg.TLS == (identity.Files{}) && !c.Plaintext && !c.PrintConfig {
+		return c.noCertificates()
+	}
 	return c.run(x, func(ctx context.Context) error { return x.env.Server(ctx, cfg) })
+}
+
+// noCertificates is a usage error, so that systemd does not restart the server.
+func (c *serverCmd) noCertificates() error {
+	return commandError(client.Invalid, identity.ReasonRequired, "server %s has no certificates", c.ID).
+		Because("without TLS, every account of this machine could administer the cluster").
+		Next("%s. To accept that risk on loopback, add --plaintext, or the line `plaintext: true` to %s",
+			identity.Identity{Name: c.ID, Role: identity.Server}.HowToSecure(), orElse(c.LoadedConfig, "the configuration file"))
 }
 
 // addresses fills in the peers and this server's listen addresses.

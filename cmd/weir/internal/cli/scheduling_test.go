@@ -149,7 +149,7 @@ func TestPlacementCommandsNeedLevel4(t *testing.T) {
 func TestAnAgentDeclaresItsLabelsAndWeight(t *testing.T) {
 	const (
 		agent    = "agent --node n1 --data /d --servers h:1"
-		server   = "server --id s1 --data /d --peer s1=h:11=h:1"
+		server   = "server --plaintext --id s1 --data /d --peer s1=h:11=h:1"
 		settings = " --label zone=a,disk=ssd --weight 200"
 	)
 	start := func(line string) result { return runIn(t.Context(), shop(), strings.Fields(line)...) }

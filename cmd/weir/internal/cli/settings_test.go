@@ -12,10 +12,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/cmd/weir/internal/serve"
+	"github.com/weir-project/weir/internal/base/identity"
 	"github.com/weir-project/weir/internal/replication/allowlist"
 )
 
-const serverFile = "id: s1\ndata: /data\npeer: s1=127.0.0.1:1=127.0.0.1:2\n"
+const serverFile = "id: s1\ndata: /data\npeer: s1=127.0.0.1:1=127.0.0.1:2\nplaintext: true\n"
 
 func writeConfig(t *testing.T, text string) string {
 	t.Helper()
@@ -62,8 +63,8 @@ func TestFlagsOverrideEnvironmentOverridesFile(t *testing.T) {
 	require.Equal(t, time.Minute, r.server.SnapshotInterval, "an empty variable is unset")
 	require.Equal(t, []string{"c:1", "d:1"}, r.server.Join, "lists are replaced")
 	require.Equal(t, "normal", r.server.Profile)
-	require.Contains(t, r.stderr, "--log-level overrides log-level in "+path+":4\n")
-	require.Contains(t, r.stderr, "WEIR_TRAILING_LOGS overrides trailing-logs in "+path+":5\n")
+	require.Contains(t, r.stderr, "--log-level overrides log-level in "+path+":5\n")
+	require.Contains(t, r.stderr, "WEIR_TRAILING_LOGS overrides trailing-logs in "+path+":6\n")
 	require.NotContains(t, r.stderr, "overrides data", "the values are equal")
 }
 
@@ -112,17 +113,17 @@ func TestSupervisedAgentNamesTheLine(t *testing.T) {
 
 func TestInvalidSettingsNameTheirOrigin(t *testing.T) {
 	for line, want := range map[string]string{
-		"log-levl: info":          `CONFIG_INVALID.*yaml:4: unknown setting "log-levl"\n  Next step: .*weir server --help`,
-		"config: other.yaml":      `yaml:4: unknown setting "config"`,
-		"stop-on-stdin-eof: true": `yaml:4: unknown setting`,
-		"log-level: loud":         `yaml:4: log-level: "loud" is not one of trace, debug`,
-		"stop-timeout: 10":        `(?s)yaml:4: stop-timeout: .*missing unit`,
-		"trailing-logs: 10,000":   `(?s)yaml:4: trailing-logs: .*"10,000"`,
-		"disk-reserve: lots":      `yaml:4: disk-reserve: "lots" is not a size`,
-		"agent: maybe":            `(?s)yaml:4: agent: .*"maybe"`,
-		"cluster: [a, b]":         `yaml:4: cluster is a list\n  Next step: Give one value`,
-		"id: s2":                  `CONFIG_INVALID.*yaml:4: id is already set in line 1`,
-		"join: nowhere":           `--join "nowhere" is invalid\n  Next step: .*\n  join is set in .*yaml:4\n$`,
+		"log-levl: info":          `CONFIG_INVALID.*yaml:5: unknown setting "log-levl"\n  Next step: .*weir server --help`,
+		"config: other.yaml":      `yaml:5: unknown setting "config"`,
+		"stop-on-stdin-eof: true": `yaml:5: unknown setting`,
+		"log-level: loud":         `yaml:5: log-level: "loud" is not one of trace, debug`,
+		"stop-timeout: 10":        `(?s)yaml:5: stop-timeout: .*missing unit`,
+		"trailing-logs: 10,000":   `(?s)yaml:5: trailing-logs: .*"10,000"`,
+		"disk-reserve: lots":      `yaml:5: disk-reserve: "lots" is not a size`,
+		"agent: maybe":            `(?s)yaml:5: agent: .*"maybe"`,
+		"cluster: [a, b]":         `yaml:5: cluster is a list\n  Next step: Give one value`,
+		"id: s2":                  `CONFIG_INVALID.*yaml:5: id is already set in line 1`,
+		"join: nowhere":           `--join "nowhere" is invalid\n  Next step: .*\n  join is set in .*yaml:5\n$`,
 	} {
 		r := runConfigured(t, nil, "server --config "+writeConfig(t, serverFile+line))
 		require.Equal(t, ExitUsage, r.code, line)
@@ -167,4 +168,15 @@ func TestPackagedConfigurationFitsTogether(t *testing.T) {
 	agent := runConfigured(t, nil, "agent --config ../../../../deploy/config/agent.yaml")
 	require.Equal(t, ExitOK, agent.code, agent.stderr)
 	require.Equal(t, []string{server.server.GRPCAddress}, agent.agent.Servers)
+	require.Equal(t, identity.Identity{Name: server.server.ID, Role: identity.Server}.FilesIn(PackagedCertificates), server.server.TLS)
+	require.Equal(t, identity.Identity{Name: agent.agent.Node, Role: identity.Agent}.FilesIn(PackagedCertificates), agent.agent.TLS)
+}
+
+func TestAServerWithoutCertificatesNeedsPlaintext(t *testing.T) {
+	path := writeConfig(t, strings.TrimSuffix(serverFile, "plaintext: true\n"))
+	refused := runConfigured(t, nil, "server --config "+path)
+	require.Equal(t, ExitUsage, refused.code)
+	require.Nil(t, refused.server)
+	require.Regexp(t, "(?s)TLS_REQUIRED.*`plaintext: true` to "+path, refused.stderr)
+	require.NotNil(t, runConfigured(t, map[string]string{"WEIR_PLAINTEXT": "true"}, "server --config "+path).server)
 }

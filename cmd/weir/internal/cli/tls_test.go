@@ -18,7 +18,8 @@ func TestTLSCommands(t *testing.T) {
 		code int
 		want string
 	}{
-		{server, ExitFailed, "run `weir tls ca` once and `weir tls issue server s1`"},
+		{"server --id s1 --data d --peer s1=127.0.0.1:1=127.0.0.1:2", ExitUsage, "TLS_REQUIRED: server s1 has no certificates"},
+		{server + " --plaintext", ExitFailed, "run `weir tls ca` once and `weir tls issue server s1`"},
 		{"tls issue server s1", ExitFailed, "weir tls ca"},
 		{"tls ca", ExitOK, "tls/ca.key"},
 		{"tls ca", ExitFailed, "TLS_FILE_EXISTS"},
@@ -31,7 +32,10 @@ func TestTLSCommands(t *testing.T) {
 		{"tls issue reader r --host s3.example", ExitUsage, "only to a server's"},
 		{"tls issue server s3 --pkcs12", ExitUsage, "only to an operator's or reader's"},
 		{"tls issue operator ann --pkcs12", ExitOK, "tls/ann.operator.p12; import it"},
-		{"server --id s1 --data d --peer s1=127.0.0.1:1=127.0.0.1:2 --http 192.0.2.1:3", ExitFailed, "HTTP address is 192.0.2.1:3: only loopback"},
+		{
+			"server --plaintext --id s1 --data d --peer s1=127.0.0.1:1=127.0.0.1:2 --http 192.0.2.1:3",
+			ExitFailed, "HTTP address is 192.0.2.1:3: only loopback",
+		},
 		{server + " --http-rate-limit 0", ExitUsage, "Use 1 to"},
 		{"tls ca --out tls2", ExitOK, "tls2/ca.crt"},
 		{"tls issue reader r --ca tls2 --out tls", ExitOK, "does not contain the issuing CA"},

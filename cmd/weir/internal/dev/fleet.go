@@ -63,7 +63,7 @@ func newFleet(ctx context.Context, cfg *Config, dir string) (*fleet, error) {
 	for i := range cfg.Servers {
 		f.add(roleServer, serverName(i), "grpc "+f.state.Servers[i]+", raft "+f.state.Raft[i]+", http "+f.state.HTTP[i],
 			"--id", serverName(i), "--data", filepath.Join(dir, serverName(i)), "--peer", strings.Join(peers, ","), "--profile", cfg.Profile,
-			"--http", f.state.HTTP[i])
+			"--http", f.state.HTTP[i], "--plaintext")
 	}
 	for i := range cfg.Agents {
 		if cfg.Demo == shardsDemo {

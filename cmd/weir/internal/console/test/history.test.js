@@ -34,7 +34,8 @@ class Servers extends DevCluster {
     }
     const peers = this.members.map(({ id, raft, grpc }) => `${id}=${raft}=${grpc}`).join(",");
     for (const member of this.members) {
-      const args = ["server", "--id", member.id, "--data", member.id, "--peer", peers, "--http", member.http, "--agent"];
+      const args = ["server", "--plaintext", "--agent", "--id", member.id, "--data", member.id];
+      args.push("--peer", peers, "--http", member.http);
       member.child = spawn(binary, args, { cwd: this.dir, env: {}, stdio: "ignore" });
     }
     await eventually(async () => {

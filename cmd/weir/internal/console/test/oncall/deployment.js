@@ -76,7 +76,7 @@ export class Deployment {
     const server = this.servers.find(({ id }) => id === name);
     const peers = this.servers.map(({ id, raft, grpc }) => `${id}=${raft}=${grpc}`).join(",");
     const args = server
-      ? ["server", "--id", name, "--peer", peers, "--http", server.http]
+      ? ["server", "--plaintext", "--id", name, "--peer", peers, "--http", server.http]
       : ["agent", "--node", name, "--servers", this.apiAddresses];
     const log = openSync(join(this.dir, `${name}.log`), "a");
     const child = spawn(binary, [...args, "--data", join(this.dir, name), "--stop-on-stdin-eof"], {
