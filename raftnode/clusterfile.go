@@ -12,16 +12,17 @@ import (
 
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/internal/base/advice"
+	mtls "github.com/weir-project/weir/internal/base/identity"
 )
 
 // A founder's configuration looks the same before its first start and after the loss of its volume. Its peers can tell the difference, but
-// the first server of a grown or restored cluster lists none, and they may be down. The cluster file is evidence that needs no peer: it
-// has the cluster's id, and lies outside the data directory. An administrator asks for a new cluster by deleting it.
+// the first server of a grown or restored cluster lists none, and all may lose their volumes together. The cluster file is evidence that
+// needs no peer: it has the cluster's id, and lies outside the data directory. An administrator asks for a new cluster by deleting it.
 
 // checkClusterFile rejects a start that would found or run another cluster than the recorded one.
 func checkClusterFile(cfg *Config, id identity, fresh bool) error {
 	if cfg.ClusterFile == "" {
-		return nil
+		return checkFoundsOnLoopback(cfg, id, fresh)
 	}
 	if inside, err := filepath.Rel(cfg.DataDir, cfg.ClusterFile); err == nil && filepath.IsLocal(inside) {
 		return advice.Errorf("the cluster file %s would be lost together with the data directory", cfg.ClusterFile).
@@ -59,6 +60,23 @@ func checkClusterFile(cfg *Config, id identity, fresh bool) error {
 		return nil
 	}
 }
+
+// checkFoundsOnLoopback lets a server found a cluster without a cluster file only if no other machine can be part of that cluster.
+func checkFoundsOnLoopback(cfg *Config, id identity, fresh bool) error {
+	founds := fresh && !id.Joiner
+	if !founds || mtls.IsLoopback(cfg.RaftAdvertise) {
+		return nil
+	}
+	return &FaultError{
+		Cause: FaultCluster,
+		What: fmt.Sprintf("%s: %s is empty, and server %s cannot tell a first start from the loss of its data",
+			reasonClusterFileRequired, cfg.DataDir, cfg.ID),
+		Advice: "to found a new cluster, set --cluster-file to a path on another volume than --data; if the cluster has run before, " +
+			"mount the directory's volume, or " + repairRejoin,
+	}
+}
+
+const reasonClusterFileRequired = "CLUSTER_FILE_REQUIRED"
 
 // readClusterFile tolerates what an editor adds, because an administrator may write the file for a rebuilt host.
 func readClusterFile(path string) (string, error) {

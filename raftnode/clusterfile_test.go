@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/internal/base/identity/identitytest"
 	"github.com/weir-project/weir/raftnode"
 )
 
@@ -53,4 +54,16 @@ func TestClusterFile_a_useless_path_is_rejected(t *testing.T) {
 	requireOpenFails(t, cfg, "another volume")
 	cfg.ClusterFile = filepath.Join(t.TempDir(), "missing", "id")
 	requireOpenFails(t, cfg, "cannot be written")
+}
+
+func TestClusterFile_is_required_to_found_off_loopback(t *testing.T) {
+	cfg := single(t)
+	cfg.TLS = identitytest.New(t).Store("s1.server")
+	cfg.Peers[0].RaftAddress = "192.0.2.1:7421" // only advertised: the server listens on loopback, and has no peer to dial
+	requireOpenFails(t, cfg, "CLUSTER_FILE_REQUIRED")
+
+	founder := cfg
+	founder.ClusterFile = filepath.Join(t.TempDir(), "id")
+	require.NoError(t, run(t, founder).stop(t))
+	require.NoError(t, run(t, cfg).stop(t), "a server that has data needs none")
 }

@@ -496,11 +496,13 @@ func TestTCP_servers_of_two_clusters_reject_each_other(t *testing.T) {
 	log := &lines{}
 	tr := newTrio(t, func(cfg *raftnode.Config) {
 		cfg.Cluster = "red"
-		if cfg.ID == "s3" {
-			cfg.Cluster = "blue"
-		}
 		cfg.Logger = hclog.New(&hclog.LoggerOptions{Level: hclog.Warn, Output: log})
 	})
+	tr.leader(t)
+	require.NoError(t, tr.servers["s3"].stop(t))
+	blue := tr.configs["s3"]
+	blue.Cluster, blue.DataDir = "blue", t.TempDir()
+	tr.servers["s3"] = run(t, blue)
 	leader := tr.leader(t)
 	require.NotEqual(t, fsm.ServerID("s3"), leader)
 	eventually(t, func() bool { return strings.Contains(log.String(), "in cluster blue") })

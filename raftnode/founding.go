@@ -1,10 +1,13 @@
 package raftnode
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -16,12 +19,13 @@ import (
 // If a majority of the servers lose their volumes together, Raft would let them elect each other and found a second, empty
 // cluster.
 //
-// Such a server therefore exchanges no Raft messages at first. It tries a handshake with every peer. A peer that still has the
-// cluster's log (a survivor) knows the server's former directory id, and objects by rejecting the handshake. The server takes
-// part in Raft only if no survivor objects.
+// Such a server therefore exchanges no Raft messages until every peer has accepted its handshake. A peer that is down does not count
+// as accepting, because it may be the one that still has the cluster's log (a survivor). The handshakes also tell each founder the
+// directory ids of all others, so from then on any one of them rejects a founder that returns with an empty directory.
 //
-// A peer that cannot be reached does not count as an objection, because a first start must work with a minority missing. The
-// cluster file covers that case, and a server without peers; see clusterfile.go.
+// A founder that is late need not wait for all. Once a survivor accepts it, the cluster exists, and it only has to catch up.
+//
+// No peer can object if all directories are lost together, or if there are no peers. The cluster file covers that; see clusterfile.go.
 
 // mayFound reports whether this server has only its own bootstrap entry, and so could take part in founding a cluster.
 func (n *Node) mayFound() bool {
@@ -30,44 +34,98 @@ func (n *Node) mayFound() bool {
 }
 
 // holdUntilNoObjection blocks Raft's traffic if this server may found a cluster. It must be called before the stream starts. The
-// caller then runs consult, which asks the peers and lifts the block if none objects.
+// caller then runs consult, which asks the peers and lifts the block once they have accepted it.
 func (n *Node) holdUntilNoObjection() (consult func()) {
 	if !n.mayFound() {
 		return func() {}
 	}
 	n.conns.released = make(chan struct{})
 	return func() {
-		var peers sync.WaitGroup
-		for _, s := range n.configuration() {
-			if s.ID != raft.ServerID(n.cfg.ID) {
-				peers.Go(func() { n.awaitNoObjection(s) })
+		poll := foundingPoll{answers: map[raft.ServerID]foundingAnswer{}}
+		for delay := announceSoon; ; delay = min(2*delay, announceLater/2) {
+			n.askPeers(&poll)
+			if n.latch.get() != nil {
+				return
 			}
-		}
-		peers.Wait()
-		if n.latch.get() == nil {
-			close(n.conns.released)
+			missing := poll.missing()
+			if len(missing) == 0 {
+				close(n.conns.released)
+				return
+			}
+			if delay == announceLater/2 { // servers that start together are not worth a warning
+				n.peerLog.Warn("not founding a cluster until every server in --peer has accepted this one; start them, "+
+					"and if the cluster has run before, check that the data directory is mounted", "missing", missing)
+			}
+			if !n.conns.pause(delay) {
+				return
+			}
 		}
 	}
 }
 
-// awaitNoObjection returns once the peer has accepted this server, or has failed to respond without ever having objected. After
-// an objection, silence is not enough: a survivor that has become unreachable still has the cluster's data.
-func (n *Node) awaitNoObjection(peer raft.Server) {
-	for objected := false; ; {
-		conn, err := n.conns.dial(peer.Address, handshakeTimeout)
-		if err == nil {
-			_ = conn.Close() // the handshake was all that was needed
-			return
-		}
-		if e, ok := errors.AsType[*handshakeRejectedError](err); ok && raft.ServerID(e.by.Server) == peer.ID && n.isSurvivor(e.by) {
-			objected = true
-			n.peerLog.Error("not founding a cluster, because a server that has a cluster's data rejects this one; "+
-				"check that the data directory is mounted, and --peer", "server", peer.ID, "cluster", e.by.Cluster, "error", e)
-		}
-		if !objected || !n.conns.pause(announceLater) || n.latch.get() != nil {
-			return
+// foundingAnswer is a peer's latest response to the handshake of a server that has no data.
+type foundingAnswer int
+
+const (
+	notAccepted foundingAnswer = iota
+	acceptedByFounder
+	acceptedBySurvivor
+	rejectedBySurvivor
+)
+
+// foundingPoll has an answer for each peer. Silence does not change one: a survivor that has become unreachable still has its data.
+type foundingPoll struct {
+	mu      sync.Mutex
+	answers map[raft.ServerID]foundingAnswer
+}
+
+// missing returns the peers whose acceptance this server still needs.
+func (p *foundingPoll) missing() (peers []raft.ServerID) {
+	clusterExists := slices.Contains(slices.Collect(maps.Values(p.answers)), acceptedBySurvivor)
+	for _, id := range slices.Sorted(maps.Keys(p.answers)) {
+		if answer := p.answers[id]; answer == rejectedBySurvivor || (answer == notAccepted && !clusterExists) {
+			peers = append(peers, id)
 		}
 	}
+	return peers
+}
+
+// askPeers tries one handshake with each peer.
+func (n *Node) askPeers(poll *foundingPoll) {
+	var peers sync.WaitGroup
+	for _, s := range n.configuration() {
+		if s.ID == raft.ServerID(n.cfg.ID) {
+			continue
+		}
+		peers.Go(func() {
+			answer := n.askPeer(s)
+			poll.mu.Lock()
+			defer poll.mu.Unlock()
+			poll.answers[s.ID] = cmp.Or(answer, poll.answers[s.ID])
+		})
+	}
+	peers.Wait()
+}
+
+func (n *Node) askPeer(peer raft.Server) foundingAnswer {
+	conn, other, err := n.conns.dial(peer.Address, handshakeTimeout)
+	if err == nil {
+		_ = conn.Close() // the handshake was all that was needed
+		if n.isSurvivor(other) {
+			return acceptedBySurvivor
+		}
+		return acceptedByFounder
+	}
+	e, rejected := errors.AsType[*handshakeRejectedError](err)
+	if rejected && raft.ServerID(e.by.Server) == peer.ID && n.isSurvivor(e.by) {
+		n.peerLog.Error("not founding a cluster, because a server that has a cluster's data rejects this one; "+
+			"check that the data directory is mounted, and --peer", "server", peer.ID, "cluster", e.by.Cluster, "error", e)
+		return rejectedBySurvivor
+	}
+	if _, unreachable := errors.AsType[*net.OpError](err); !unreachable {
+		n.peerLog.Warn("the handshake with a founding server has failed", "server", peer.ID, "error", err)
+	}
+	return notAccepted
 }
 
 // isSurvivor reports whether a peer has the log of the cluster that this server is meant to be part of. If this server was given
@@ -102,7 +160,7 @@ func (n *Node) lostDirectoryFault(by hello) *FaultError {
 }
 
 // errHeld is the failure of Raft's connections while a server waits for its peers' objections.
-var errHeld = errors.New("this server has an empty data directory, and waits until no other server objects to founding a cluster")
+var errHeld = errors.New("this server has an empty data directory, and waits until all other servers agree to found a cluster")
 
 // awaitRelease waits until Raft may use the stream's connections.
 func (s *stream) awaitRelease(timeout time.Duration) error {

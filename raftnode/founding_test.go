@@ -116,14 +116,42 @@ func TestFounding_an_emptied_majority_exits_although_the_survivor_answers_slowly
 	require.NoError(t, survivor.stop(t))
 }
 
-// With the survivor down, emptied servers cannot tell the difference from a first start. When it returns, neither side may exit.
+// runUntilWaiting starts a server, and returns once it has logged that it waits for its peers.
+func runUntilWaiting(t *testing.T, cfg raftnode.Config) *server {
+	log := &lines{}
+	cfg.Logger = log.logger()
+	s := run(t, cfg)
+	eventually(t, func() bool { return strings.Contains(log.String(), "not founding a cluster until") })
+	return s
+}
+
+func TestFounding_an_emptied_majority_waits_for_a_survivor_that_is_down(t *testing.T) {
+	tr, _ := stoppedTrio(t)
+	var emptied []*server
+	for _, id := range []fsm.ServerID{"s1", "s2"} {
+		require.NoError(t, os.RemoveAll(tr.configs[id].DataDir))
+		emptied = append(emptied, runUntilWaiting(t, tr.configs[id]))
+	}
+	require.Never(t, func() bool { return emptied[0].node.Cluster() != "" }, 2*time.Second, 50*time.Millisecond)
+	survivor := run(t, tr.configs["s3"])
+	for _, s := range emptied {
+		requireLostDirectory(t, s)
+		require.Zero(t, s.node.AppliedIndex())
+	}
+	require.NoError(t, survivor.stop(t))
+}
+
+// Two servers run a second cluster, as an older release could found it. When the survivor returns, neither side may exit.
 func TestFounding_a_survivor_that_returns_late_is_named_and_keeps_running(t *testing.T) {
 	tr, original := stoppedTrio(t)
-	delete(tr.servers, "s3")
-	for id := range tr.servers {
-		require.NoError(t, os.RemoveAll(tr.configs[id].DataDir))
-		tr.servers[id] = run(t, tr.configs[id])
+	for id, cfg := range tr.configs {
+		cfg.DataDir = t.TempDir()
+		tr.servers[id] = run(t, cfg)
 	}
+	tr.leader(t)
+	tr.settle(t)
+	require.NoError(t, tr.servers["s3"].stop(t))
+	delete(tr.servers, "s3")
 	leader := tr.servers[tr.leader(t)]
 	survivor := run(t, tr.configs["s3"])
 	eventually(t, func() bool {
@@ -134,18 +162,21 @@ func TestFounding_a_survivor_that_returns_late_is_named_and_keeps_running(t *tes
 	require.NoError(t, leader.stop(t))
 }
 
-func TestFounding_a_server_that_was_missing_at_the_first_start_is_accepted(t *testing.T) {
+func TestFounding_waits_for_the_last_server(t *testing.T) {
 	ports := process.FreeAddresses(t, 3)
 	addresses := map[fsm.ServerID]string{"s1": ports[0], "s2": ports[1], "s3": ports[2]}
 	tr := &trio{servers: map[fsm.ServerID]*server{}}
 	for _, id := range []fsm.ServerID{"s2", "s1", "s3"} {
 		cfg := diskConfig(t.TempDir(), id, addresses)
 		fastTiming(&cfg)
-		tr.servers[id] = run(t, cfg)
-		if len(tr.servers) > 1 {
-			tr.leader(t)
+		if id == "s3" {
+			require.Zero(t, tr.servers["s1"].node.AppliedIndex())
+			tr.servers[id] = run(t, cfg)
+		} else {
+			tr.servers[id] = runUntilWaiting(t, cfg)
 		}
 	}
+	tr.leader(t)
 	tr.settle(t)
 	require.NotZero(t, tr.servers["s3"].node.AppliedIndex())
 }

@@ -122,7 +122,7 @@ func (n *Node) probePeers(ctx context.Context) {
 func (n *Node) probePeer(ctx context.Context, address raft.ServerAddress) error {
 	var detached group // shutdown must not wait for a dial
 	return detached.await(ctx, func() error {
-		conn, err := n.conns.dial(address, handshakeTimeout)
+		conn, _, err := n.conns.dial(address, handshakeTimeout)
 		if err != nil {
 			return err
 		}

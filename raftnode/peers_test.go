@@ -71,7 +71,6 @@ func TestPeers_mismatch_at_first_start_is_rejected_until_corrected(t *testing.T)
 			c.Peers = slices.DeleteFunc(c.Peers, func(p raftnode.Peer) bool { return p.ID == "s1" })
 		}
 	})
-	tr.leader(t)
 	eventually(t, func() bool { return strings.Contains(log.String(), "--peer lists differ") })
 	require.NoError(t, tr.servers["s3"].stop(t))
 	require.Zero(t, tr.servers["s3"].node.AppliedIndex())
@@ -79,6 +78,7 @@ func TestPeers_mismatch_at_first_start_is_rejected_until_corrected(t *testing.T)
 	cfg := tr.configs["s3"]
 	cfg.Peers = tr.configs["s1"].Peers
 	tr.servers["s3"] = run(t, cfg)
+	tr.leader(t)
 	tr.settle(t)
 	require.Len(t, tr.servers["s3"].node.Members(), 3)
 }

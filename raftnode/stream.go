@@ -244,38 +244,40 @@ func (s *stream) Dial(stored raft.ServerAddress, timeout time.Duration) (net.Con
 	if err := s.awaitRelease(timeout); err != nil {
 		return nil, err
 	}
-	return s.dial(stored, timeout)
+	conn, _, err := s.dial(stored, timeout)
+	return conn, err
 }
 
-// dial is Dial on a stream that has started, even if it is not released.
-func (s *stream) dial(stored raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+// dial is Dial on a stream that has started, even if it is not released. It also returns the peer's handshake.
+func (s *stream) dial(stored raft.ServerAddress, timeout time.Duration) (net.Conn, hello, error) {
 	id, addresses := s.auth.route(string(stored))
 	var failed error
 	for _, address := range addresses {
-		conn, err := s.connect(id, address, helloVersion, timeout)
+		conn, other, err := s.connect(id, address, helloVersion, timeout)
 		if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
-			conn, err = s.connect(id, address, helloV1, timeout)
+			conn, other, err = s.connect(id, address, helloV1, timeout)
 		}
 		if err == nil {
-			return conn, nil
+			return conn, other, nil
 		}
 		if failed != nil {
 			err = fmt.Errorf("%w; %w", failed, err)
 		}
 		failed = err
 	}
-	return nil, failed
+	return nil, hello{}, failed
 }
 
-func (s *stream) connect(id fsm.ServerID, address string, version byte, timeout time.Duration) (net.Conn, error) {
+func (s *stream) connect(id fsm.ServerID, address string, version byte, timeout time.Duration) (net.Conn, hello, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), min(timeout, handshakeTimeout))
 	defer cancel()
 	raw, err := s.dialer.Dial(ctx, address)
 	if err != nil {
-		return nil, err
+		return nil, hello{}, err
 	}
 	tracked := s.track(raw)
 	var conn net.Conn = tracked
+	var other hello
 	err = withHandshakeTimeout(conn, func() (err error) {
 		conn, err = s.secure(conn, s.tls.Connect)
 		if err != nil {
@@ -284,7 +286,7 @@ func (s *stream) connect(id fsm.ServerID, address string, version byte, timeout 
 		if err := writeHello(conn, s.auth.self(), version); err != nil {
 			return err
 		}
-		other, err := readHelloResponse(conn)
+		other, err = readHelloResponse(conn)
 		if e, ok := errors.AsType[*handshakeRejectedError](err); ok && checkCertificate(conn, e.by.Server) == nil {
 			s.auth.rejected(e)
 		}
@@ -299,9 +301,9 @@ func (s *stream) connect(id fsm.ServerID, address string, version byte, timeout 
 	})
 	if err != nil {
 		_ = conn.Close()
-		return nil, fmt.Errorf("connect to the server at %s: %w", address, err)
+		return nil, hello{}, fmt.Errorf("connect to the server at %s: %w", address, err)
 	}
-	return conn, nil
+	return conn, other, nil
 }
 
 // Addr returns the advertised address.

@@ -35,8 +35,8 @@ func (c *Cluster) serverArgs(name string, me address, peers ...address) []string
 }
 
 // serverEnvironment has the settings that older releases would reject as flags.
-func (*Cluster) serverEnvironment() []string {
-	return []string{"WEIR_PLAINTEXT=true"}
+func (c *Cluster) serverEnvironment(name string) []string {
+	return []string{"WEIR_PLAINTEXT=true", "WEIR_CLUSTER_FILE=" + c.Path(name+".cluster")}
 }
 
 // agent returns the process of an agent, or of the group worker that takes its place.

@@ -210,7 +210,7 @@ func (c *Cluster) process(role Role, name string, args []string) *Process {
 		binary: c.config.Binary, args: args, dir: c.config.Dir, env: c.config.Env, piped: c.config.PipeOutput,
 	}
 	if role == ServerRole {
-		p.env = slices.Concat(p.env, c.serverEnvironment())
+		p.env = slices.Concat(p.env, c.serverEnvironment(name))
 	}
 	if c.config.Hosts != nil {
 		p.on = func(start func() error) error { return c.config.Hosts.On(name, start) }

@@ -480,6 +480,11 @@ var catalog = []section{
 			"Mount the original, or see [the steps](operate/troubleshooting.md#servers-started-with-empty-data-directories).",
 		},
 		{
+			"CLUSTER_FILE_REQUIRED",
+			"A server without `cluster-file` would found a cluster off loopback, and exits with 75.",
+			"If the cluster is new, [set it](operate/cluster.md#a-cluster-is-founded-once). Otherwise the data directory is lost.",
+		},
+		{
 			"SERVER_IN_OTHER_CLUSTER",
 			"The members' data directories belong to two clusters.",
 			"Delete nothing, and see [the steps](operate/troubleshooting.md#two-clusters).",

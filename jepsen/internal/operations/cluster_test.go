@@ -139,6 +139,9 @@ func (c *testCluster) start(name, binary string, args ...string) {
 		cmd = exec.Command("nsenter", append([]string{"--net", "--target", readFile(c.t, workPath(name+".pid")), binary}, args...)...)
 	}
 	cmd.Dir, cmd.Env = workPath(), c.environment(name+"."+role)
+	if c.site != nil { // a server that is not on loopback needs it
+		cmd.Env = append(cmd.Env, "WEIR_CLUSTER_FILE="+workPath(name+".cluster"))
+	}
 	p, err := process.StartLogged(cmd, workPath(name+".log"))
 	require.NoError(c.t, err)
 	c.processes[name] = member{Process: p, binary: binary, args: args}
