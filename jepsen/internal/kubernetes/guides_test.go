@@ -42,6 +42,7 @@ func TestGuides(t *testing.T) {
 	}{
 		{"install", s.install},
 		{"roll the servers", s.rollServers},
+		{"evict servers", s.evictServers},
 		{"roll and scale the workers", s.rollWorkers},
 		{"crash workers", s.crashWorkers},
 		{"force-delete and pause workers", s.loseWorkers},
@@ -123,6 +124,28 @@ func (s story) rollServers(t *testing.T) {
 	require.False(t, slices.ContainsFunc(after, func(uid string) bool { return slices.Contains(before, uid) }), "a server was not restarted")
 }
 
+// eviction returns the command that evicts a server's pod, as a drain does.
+func eviction(id, query string) string {
+	pod := "weir-server-" + id + "-0"
+	return `echo '{"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "` + pod + `"}}' |
+		kubectl create --raw /api/v1/namespaces/weir/pods/` + pod + "/eviction" + query + " -f -"
+}
+
+const dryRun = "?dryRun=All"
+
+// evictServers lets a quota keep the evicted pod from being created again.
+func (s story) evictServers(t *testing.T) {
+	s.withoutLapse(t, func() {
+		sh(t, home.kubectl("create quota full --hard pods=0"))
+		await(t, eviction("s1", ""))
+		sh(t, home.kubectl("wait --for delete pod/weir-server-s1-0"))
+		await(t, home.kubectl("wait --for jsonpath={.status.expectedPods}=2 pdb/weir-server"))
+		fails(t, eviction("s2", dryRun), "disruption budget")
+		sh(t, home.kubectl("delete quota full")+"; "+home.kubectl("annotate statefulset weir-server-s1 retry=now"))
+		await(t, eviction("s2", dryRun))
+	})
+}
+
 func (s story) rollWorkers(t *testing.T) {
 	s.follow(t, "Roll and scale")
 	s.awaitWorkers(t)
@@ -187,9 +210,11 @@ func (s story) failReplacement(t *testing.T) {
 		home.requireDeployed(t)
 		fails(t, home.upgrade("servers={s1,s4,s5},server.args={--no-such-flag}")+" --timeout 30s", "post-upgrade hooks failed")
 		require.Equal(t, []string{"s1", "s2", "s3"}, home.members(t))
+		fails(t, eviction("s2", dryRun), "more than one PodDisruptionBudget")
 		s.follow(t, "Roll back")
 		require.Equal(t, "servers: s1 s2 s3\nunfinished:", s.follow(t, "Roll back"))
 		home.requireMembers(t, "s1", "s2", "s3")
+		await(t, eviction("s2", dryRun))
 	})
 }
 

@@ -65,6 +65,8 @@ func collection(namespace, kind string) string {
 		group = "/apis/apps/v1"
 	case "jobs":
 		group = "/apis/batch/v1"
+	case budgets:
+		group = "/apis/policy/v1"
 	}
 	return group + "/namespaces/" + namespace + "/" + kind
 }

@@ -45,7 +45,10 @@ func (r *Release) finish(ctx context.Context, rollback bool) error {
 		return renewal
 	}
 	return errors.Join(renewal, r.withCluster(ctx, func(c Cluster) error {
-		return r.await(ctx, func() (string, error) { return r.advance(ctx, c, rollback) })
+		if err := r.await(ctx, func() (string, error) { return r.advance(ctx, c, rollback) }); err != nil {
+			return err
+		}
+		return r.allowEvictions(ctx)
 	}))
 }
 

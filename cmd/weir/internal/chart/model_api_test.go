@@ -37,6 +37,11 @@ func (a modelAPI) RoundTrip(request *http.Request) (*http.Response, error) {
 	switch {
 	case kind == "secrets" || kind == "configmaps":
 		body, status = a.store(request.Method, name+sent.Metadata.Name, &sent)
+	case kind == "poddisruptionbudgets":
+		if a.evictionsBlocked && request.Method == http.MethodPost {
+			status = http.StatusConflict
+		}
+		a.evictionsBlocked = request.Method == http.MethodPost
 	case request.Method == http.MethodDelete:
 		a.delete(kind, id)
 	case request.Method == http.MethodPatch:

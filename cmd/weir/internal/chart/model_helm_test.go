@@ -21,7 +21,7 @@ import (
 )
 
 // world runs the real hooks and init containers against a model of Helm, Kubernetes and the servers, under fake time. It fails the
-// test as soon as a second cluster appears, a voter is deleted, or too few remain.
+// test as soon as a second cluster appears, a voter is deleted, too few remain, or an eviction could cost the quorum.
 type world struct {
 	t *testing.T
 
@@ -35,6 +35,9 @@ type world struct {
 	pods           map[string]*modelPod
 	volumes        map[string]*modelVolume
 	quotas         []any
+	// budgeted lists the servers in the chart's budget as Helm has last applied it. evictionsBlocked is set while the hooks' exists.
+	budgeted         []string
+	evictionsBlocked bool
 
 	clusters     []*modelCluster
 	origins      []string
@@ -90,6 +93,7 @@ func (w *world) isInterrupted() bool {
 	if w.beforeStep != nil {
 		w.beforeStep()
 	}
+	w.requireSafeEvictions()
 	w.steps++
 	w.idleRounds = 0
 	w.interrupted = w.interrupted || w.steps == w.interruptAt
@@ -165,6 +169,7 @@ func (w *world) uninstall() {
 		delete(w.services, id)
 	}
 	w.deployed = values{}
+	w.budgeted = nil
 	w.settle()
 }
 
@@ -184,6 +189,7 @@ func (w *world) deploy(from, to values) error {
 }
 
 func (w *world) apply(from, to values) error {
+	w.budgeted = to.ids()
 	for i, id := range to.ids() {
 		if w.isInterrupted() {
 			return errInterrupted
@@ -216,6 +222,7 @@ func (w *world) requireComplete(v values) {
 	w.t.Helper()
 	c := w.serving()
 	require.NotNil(w.t, c, "no cluster has a quorum")
+	require.False(w.t, w.evictionsBlocked, "no node could be drained")
 	for _, ids := range [][]string{c.voters(), sortedKeys(c.members), sortedKeys(w.sets), sortedKeys(w.services)} {
 		require.ElementsMatch(w.t, v.ids(), ids)
 	}

@@ -70,6 +70,19 @@ func (w *world) serving() *modelCluster {
 	return nil
 }
 
+// requireSafeEvictions checks that the quorum survives each eviction that the budgets allow. The chart's allows one, while all the
+// servers that it lists are ready, unless they are fewer than three.
+func (w *world) requireSafeEvictions() {
+	c := w.serving()
+	if w.evictionsBlocked || len(w.budgeted) < 3 || slices.ContainsFunc(w.budgeted, func(id string) bool { return !w.isUp(c, id) }) {
+		return
+	}
+	for _, evicted := range w.budgeted {
+		remains := func(id string) bool { return id != evicted && w.isUp(c, id) }
+		require.True(w.t, isMajority(c.voters(), remains), "the eviction of %s would cost the quorum of %v", evicted, c.voters())
+	}
+}
+
 // tick lets one thing happen, and reports whether anything could.
 func (w *world) tick() bool {
 	for _, event := range []func(string) bool{w.found, w.join, w.reconfigure, w.start, w.stop} {

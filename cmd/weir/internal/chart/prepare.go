@@ -59,6 +59,11 @@ func (r *Release) prepareRecord(ctx context.Context, rollback bool) error {
 	if err := r.protectServers(ctx, current.list(serversKey)); err != nil {
 		return err
 	}
+	if changesServers(current, next) {
+		if err := r.blockEvictions(ctx); err != nil {
+			return err
+		}
+	}
 	if outgoing := without(current.list(serversKey), next.list(serversKey)); len(outgoing) > 0 {
 		next.disable(outgoing...)
 		if err := r.stopCluster(ctx, saved, outgoing, next.list(serversKey)); err != nil {

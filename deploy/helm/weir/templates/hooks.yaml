@@ -47,6 +47,8 @@ rules:
   - {apiGroups: [""], resources: [pods], verbs: [get, list, delete]}
   - {apiGroups: [""], resources: [services], verbs: [list, patch, delete]}
   - {apiGroups: [apps], resources: [statefulsets], verbs: [get, list, patch, delete]}
+  - {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [create]}
+  - {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [delete], resourceNames: [{{ $name }}-server-change]}
   - {apiGroups: [batch], resources: [jobs], verbs: [list, delete]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

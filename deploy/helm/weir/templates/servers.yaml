@@ -19,9 +19,25 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels: {{- include "weir.labels" (list . "server") | nindent 4 }}
 spec:
-  maxUnavailable: 1
+  {{- /* With maxUnavailable, Kubernetes would not count a server whose pod is missing, because each has its own StatefulSet. */}}
+  {{- $count := len .Values.servers }}
+  minAvailable: {{ max (sub $count 1) (add1 (div $count 2)) }}
   selector:
     matchLabels: {{- include "weir.labels" (list . "server") | nindent 6 }}
+    matchExpressions: [{key: weir/id, operator: In, values: {{ toJson .Values.servers }}}]
+---
+# A server that has left the values votes until the hook `finish` has removed it.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ $name }}-server-leaving
+  namespace: {{ .Release.Namespace }}
+  labels: {{- include "weir.labels" (list . "server") | nindent 4 }}
+spec:
+  maxUnavailable: 0
+  selector:
+    matchLabels: {{- include "weir.labels" (list . "server") | nindent 6 }}
+    matchExpressions: [{key: weir/id, operator: NotIn, values: {{ toJson .Values.servers }}}]
 {{- /* A server that has left the values must run until the hook `finish` has removed it. The hooks tell Helm the same. */}}
 {{- $unpruned := dict "argocd.argoproj.io/sync-options" "Prune=false" "kustomize.toolkit.fluxcd.io/prune" "disabled" | toJson }}
 {{- range $id := .Values.servers }}

@@ -97,7 +97,7 @@ type kubernetes struct {
 
 func (k *kubernetes) RoundTrip(request *http.Request) (*http.Response, error) {
 	response, at, sent := httptest.NewRecorder(), request.URL.Path, &object{}
-	if request.Method != http.MethodGet {
+	if request.ContentLength > 0 {
 		if err := json.NewDecoder(request.Body).Decode(sent); err != nil {
 			return nil, err
 		}
