@@ -40,19 +40,23 @@ type Authority struct {
 // CreateAuthority writes a new CA to dir. It never replaces an existing one.
 func CreateAuthority(dir string, now time.Time) (*Authority, error) {
 	files := Files{Cert: filepath.Join(dir, CACert), Key: filepath.Join(dir, CAKey)}
-	const remedy = "a CA is never overwritten: issue certificates from it with `weir tls issue`, or choose another --out"
+	const remedy = "a CA is never overwritten: issue certificates from it with `weir tls issue`, replace it with --rotate, or choose another --out"
 	if err := files.checkAbsent(remedy); err != nil {
 		return nil, err
 	}
-	cert, key, err := generate(&x509.Certificate{
-		Subject:   pkix.Name{CommonName: "Weir CA " + rand.Text()[:8]}, // tells CAs apart in error messages
-		NotBefore: now.Add(-backdate), NotAfter: now.Add(caLifetime),
-		IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true, KeyUsage: x509.KeyUsageCertSign,
-	}, nil)
+	cert, key, err := generateAuthority(now)
 	if err != nil {
 		return nil, err
 	}
 	return &Authority{bundle: []*x509.Certificate{cert}, key: key}, files.write(cert, key, false)
+}
+
+func generateAuthority(now time.Time) (*x509.Certificate, crypto.Signer, error) {
+	return generate(&x509.Certificate{
+		Subject:   pkix.Name{CommonName: "Weir CA " + rand.Text()[:8]}, // tells CAs apart in error messages
+		NotBefore: now.Add(-backdate), NotAfter: now.Add(caLifetime),
+		IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true, KeyUsage: x509.KeyUsageCertSign,
+	}, nil)
 }
 
 // LoadAuthority reads the CA in dir.
@@ -205,14 +209,18 @@ func (f Files) checkAbsent(remedy string) error {
 }
 
 func (f Files) write(cert *x509.Certificate, key crypto.Signer, replace bool) error {
+	if err := writeKey(f.Key, key, replace); err != nil {
+		return err
+	}
+	return writeFile(f.Cert, encodeCertificates(cert), 0o644, replace)
+}
+
+func writeKey(path string, key crypto.Signer, replace bool) error {
 	der, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
 		return fmt.Errorf("encode the key: %w", err)
 	}
-	if err := writeFile(f.Key, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), 0o600, replace); err != nil {
-		return err
-	}
-	return writeFile(f.Cert, encodeCertificates(cert), 0o644, replace)
+	return writeFile(path, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), 0o600, replace)
 }
 
 // writeFile replaces a file atomically or, without replace, creates it exclusively.

@@ -45,8 +45,8 @@ func (a *Authority) addHosts(template *x509.Certificate, previous string) {
 	}
 }
 
-// hostsOf returns the hosts in a certificate file. A missing or damaged file has none.
-func hostsOf(path string) (hosts []string) {
+// leafIn returns the first certificate in a file, or nil if the file is missing or has none.
+func leafIn(path string) *x509.Certificate {
 	f, err := readFile("", path)
 	if err != nil {
 		return nil
@@ -55,12 +55,21 @@ func hostsOf(path string) (hosts []string) {
 	if err != nil {
 		return nil
 	}
-	for _, name := range chain[0].DNSNames {
+	return chain[0]
+}
+
+// hostsOf returns the hosts in a certificate file. A missing or damaged file has none.
+func hostsOf(path string) (hosts []string) {
+	leaf := leafIn(path)
+	if leaf == nil {
+		return nil
+	}
+	for _, name := range leaf.DNSNames {
 		if _, isIdentity := Parse(name); !isIdentity && name != ServerName {
 			hosts = append(hosts, name)
 		}
 	}
-	for _, ip := range chain[0].IPAddresses {
+	for _, ip := range leaf.IPAddresses {
 		hosts = append(hosts, ip.String())
 	}
 	return hosts

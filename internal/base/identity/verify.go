@@ -88,7 +88,7 @@ func (t *trust) explain(chain []*x509.Certificate, now time.Time, err error) err
 			"or reissue it from the cluster's CA with: %s", issueCommand(leaf))
 }
 
-const replaceCA = "create a new CA with `weir tls ca --out DIR` and reissue every certificate"
+const replaceCA = "replace the CA with `weir tls ca --rotate` and reissue every certificate"
 
 func checkDates(cert *x509.Certificate, what, remedy string, now time.Time) error {
 	switch {

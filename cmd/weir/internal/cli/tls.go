@@ -49,9 +49,9 @@ func (f *allowFlags) dirs() (dirs []string) {
 }
 
 type tlsGroup struct {
-	CA     tlsCACmd     `cmd:"" name:"ca" help:"Create a certificate authority (CA), valid for ten years."`
+	CA     tlsCACmd     `cmd:"" name:"ca" help:"Create a certificate authority (CA), valid for ten years, or rotate it."`
 	Issue  tlsIssueCmd  `cmd:"" help:"Issue or renew certificates."`
-	Bundle tlsBundleCmd `cmd:"" help:"Combine CA certificates into one --tls-ca file, to rotate the CA."`
+	Bundle tlsBundleCmd `cmd:"" help:"Combine CA certificates into one --tls-ca file."`
 
 	Revoke      tlsRevokeCmd      `cmd:"" help:"Deny access to every certificate with a name, and close its connections."`
 	Unrevoke    tlsUnrevokeCmd    `cmd:"" help:"Restore access to every certificate with a revoked name."`
@@ -59,16 +59,43 @@ type tlsGroup struct {
 }
 
 type tlsCACmd struct {
-	Out string `default:"tls" placeholder:"DIR" help:"Directory for ca.crt and ca.key. Default: tls."`
+	Out     string `default:"tls" placeholder:"DIR" help:"Directory for ca.crt and ca.key. Default: tls."`
+	Rotate  bool   `xor:"step" help:"Replace the directory's CA by a new one. ca.crt then trusts both."`
+	DropOld bool   `xor:"step" help:"End a rotation: remove all CAs but the current one from ca.crt."`
 }
 
-// Run creates the CA.
+// Run creates or rotates the CA.
 func (c *tlsCACmd) Run(x *call) error {
+	if c.Rotate || c.DropOld {
+		return c.rotate(x, expandHome(c.Out))
+	}
 	if _, err := identity.CreateAuthority(expandHome(c.Out), time.Now()); err != nil {
 		return err
 	}
 	return x.printLine("wrote %s and %s; keep the key private, only weir tls issue needs it",
 		filepath.Join(c.Out, identity.CACert), filepath.Join(c.Out, identity.CAKey))
+}
+
+func (c *tlsCACmd) rotate(x *call, dir string) error {
+	ca, err := identity.LoadAuthority(dir)
+	if err != nil {
+		return err
+	}
+	bundle := filepath.Join(dir, identity.CACert)
+	if c.Rotate {
+		if err := ca.Rotate(dir, time.Now()); err != nil {
+			return err
+		}
+		return x.printLine("%s now trusts a new CA too; copy it to every host, renew all certificates, and then run: weir tls ca --drop-old", bundle)
+	}
+	untrusted, err := ca.DropOthers(dir)
+	if err != nil {
+		return err
+	}
+	if len(untrusted) > 0 {
+		x.note("weir: these certificates have not been renewed, and are no longer trusted: %s", strings.Join(untrusted, ", "))
+	}
+	return x.printLine("%s now trusts only the current CA; copy it to every host", bundle)
 }
 
 type tlsIssueCmd struct {

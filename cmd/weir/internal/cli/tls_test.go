@@ -8,6 +8,7 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/cmd/weir/internal/serve"
+	"github.com/weir-project/weir/internal/base/identity"
 )
 
 func TestTLSCommands(t *testing.T) {
@@ -52,4 +53,33 @@ func TestTLSCommands(t *testing.T) {
 		require.Contains(t, out.String(), step.want, step.line)
 		require.Equal(t, step.code, code, step.line)
 	}
+}
+
+func runTLS(t *testing.T, line string, code int) string {
+	t.Helper()
+	var out strings.Builder
+	require.Equal(t, code, Run(t.Context(), Env{Stdout: &out, Stderr: &out}, strings.Fields("tls "+line)), "%s: %s", line, &out)
+	return out.String()
+}
+
+func TestARotationKeepsTheLimitsOfCertificates(t *testing.T) {
+	t.Chdir(t.TempDir())
+	worker, reader := identity.Identity{Name: "orders", Role: identity.Worker}, identity.Identity{Name: "bob", Role: identity.Reader}
+	trusted := func(id identity.Identity) bool {
+		store, err := identity.Open(id.FilesIn("tls"), nil)
+		store.Close()
+		return err == nil
+	}
+	for _, line := range []string{"ca", "issue operator ann --group orders", "issue worker orders --team orders,mail", "issue reader bob", "ca --rotate"} {
+		runTLS(t, line, ExitOK)
+	}
+	require.True(t, trusted(reader))
+	require.Contains(t, runTLS(t, "issue operator ann --force", ExitUsage), "would cover the whole cluster")
+	runTLS(t, "issue operator ann --force --group orders", ExitOK)
+	runTLS(t, "issue worker orders --force", ExitOK)
+	require.Equal(t, identity.NewGroups("mail", "orders"), worker.IssuedGroups("tls"))
+
+	require.Contains(t, runTLS(t, "ca --drop-old", ExitOK), "no longer trusted: tls/bob.reader.crt\n")
+	require.True(t, trusted(worker))
+	require.False(t, trusted(reader))
 }
