@@ -46,6 +46,12 @@ func (t permissionTable) grantHistory(read permission) {
 	t.grant(permission{roles: []identity.Role{identity.Server}}, "weir.v1.History", "PullHistory")
 }
 
+func (t permissionTable) grantRevocations(read, operate permission) {
+	// An agent enforces the revocations on its metrics port.
+	t.grant(permission{roles: append([]identity.Role{identity.Agent}, read.roles...)}, "weir.v1.Revocations", "ListRevocations")
+	t.grant(operate, "weir.v1.Revocations", "Revoke", "Unrevoke")
+}
+
 func permissions() permissionTable {
 	table := permissionTable{}
 	grant := table.grant
@@ -68,7 +74,6 @@ func permissions() permissionTable {
 	grant(read, "weir.v1.Monitoring", "ListTroubledSpans")
 	grant(read, "weir.v1.Operators", "GetOperator", "ListOperators", "WaitOperator")
 	grant(read, "weir.v1.Overview", "ListOwnership", "ListConcerns")
-	grant(read, "weir.v1.Revocations", "ListRevocations")
 	grant(read, "weir.v1.Scheduling", "GetPlan")
 	grant(read, "weir.v1.Tables", "ListTables")
 	grant(read, "weir.v1.Verifications", "WaitChangefeed")
@@ -83,7 +88,6 @@ func permissions() permissionTable {
 	grant(operate, "weir.v1.Monitoring", "SetLagThreshold")
 	grant(operate, "weir.v1.Nodes", "FenceNode", "StartDrain", "ClearDrain")
 	grant(operate, "weir.v1.Operators", "AdmitOperator", "AdmitBatch", "AdmitMany", "CancelOperator")
-	grant(operate, "weir.v1.Revocations", "Revoke", "Unrevoke")
 	grant(operate, "weir.v1.Scheduling", "ConfigureNode", "RemoveNode", "SetPlacementRules", "PinDispatcher")
 	// Even the queries of Sources and Sinks use an agent's database credentials on a URI of the caller's choice.
 	grant(operate, "weir.v1.Sources", "ListSourceTables", "PlanTables", "ListSlots", "DropSlot", "InstallEventTrigger",
@@ -93,6 +97,7 @@ func permissions() permissionTable {
 	grant(operate, "weir.v1.Verifications", "VerifyChangefeed", "ScheduleVerification") // they load both databases
 	table.grantGroups(read, operate)
 	table.grantHistory(read)
+	table.grantRevocations(read, operate)
 	table.grantSelf()
 	return table
 }

@@ -94,7 +94,7 @@ func mayCall(role string, m protoreflect.MethodDescriptor, ownName bool) bool {
 		m.Input().Fields().ByName("header") != nil:
 		return role == "operator"
 	default:
-		return role != "agent"
+		return role != "agent" || name == "ListRevocations"
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/weir-project/weir/api/client"
+	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher"
 	upstream "github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/dispatcher/source/wal2json"
@@ -62,6 +63,9 @@ func Agent(ctx context.Context, cfg AgentConfig) error {
 		return fmt.Errorf("create client: %w", err)
 	}
 	defer api.Close()
+	if hasOwnTLS := store != nil && cfg.store == nil; hasOwnTLS && metrics != nil {
+		metrics.revocations.Store(&revocations{api: weirv1.NewRevocationsClient(api)})
+	}
 	connectors, err := newConnectors(system, timers, timing.TimeoutLease(), &cfg)
 	if err != nil {
 		return err

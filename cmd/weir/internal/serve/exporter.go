@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -18,7 +19,11 @@ import (
 
 // exporter serves Prometheus metrics on its own listener. It stores no values: each scrape reads the components' status. A
 // nil exporter does nothing.
-type exporter struct{ registry *prometheus.Registry }
+type exporter struct {
+	registry *prometheus.Registry
+	// revocations is set in an agent of its own. A server closes the connections of revoked names instead.
+	revocations atomic.Pointer[revocations]
+}
 
 // startExporter serves metrics until stop is called. It returns a nil exporter if address is empty.
 func startExporter(address string, sec security, log *logging.Log) (x *exporter, stop func(), err error) {
@@ -65,18 +70,21 @@ func (x *exporter) serve(listener net.Listener, sec security) (stop func()) {
 		ErrorLog: sec.log.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Warn}),
 	}))
 	mux.Handle("GET /debug/pprof/", profileHandler(sec.store != nil))
-	return serveHTTP(&http.Server{Handler: withoutGroupCertificates(mux), ReadHeaderTimeout: scrapeTimeout, ConnContext: withConn}, listener, sec.log)
+	return serveHTTP(&http.Server{Handler: x.authorize(mux), ReadHeaderTimeout: scrapeTimeout, ConnContext: withConn}, listener, sec.log)
 }
 
-// withoutGroupCertificates rejects the certificates of workers and teams, because metrics name other groups, changefeeds and tables.
-func withoutGroupCertificates(next http.Handler) http.Handler {
+// authorize rejects revoked names, and the certificates of workers and teams, because metrics name other groups, changefeeds and tables.
+func (x *exporter) authorize(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		conn, _ := r.Context().Value(connKey{}).(net.Conn)
-		if role := identity.PeerOf(conn).Role; role == identity.Worker || role.Limited() {
+		switch peer, revocations := identity.PeerOf(conn), x.revocations.Load(); {
+		case peer.Role == identity.Worker || peer.Role.Limited():
 			http.Error(w, "PERMISSION_DENIED: metrics need a certificate from: weir tls issue reader NAME", http.StatusForbidden)
-			return
+		case revocations != nil && revocations.isRevoked(r.Context(), peer):
+			http.Error(w, "TLS_CERT_REVOKED: this certificate's name is revoked; see: weir tls revocations", http.StatusForbidden)
+		default:
+			next.ServeHTTP(w, r)
 		}
-		next.ServeHTTP(w, r)
 	})
 }
 

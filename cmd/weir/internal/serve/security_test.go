@@ -20,6 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/api/client"
+	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/internal/base/identity"
 	"github.com/weir-project/weir/internal/base/identity/identitytest"
 )
@@ -187,4 +188,53 @@ func TestOnlyOperatorsReadProfiles(t *testing.T) {
 	require.Equal(t, http.StatusForbidden, status, "metrics name the work of others")
 	_, err = get(identitytest.New(t).Files("a.operator", time.Hour), "/metrics")
 	require.ErrorContains(t, err, identity.ReasonUntrusted, "the client verifies the process too")
+}
+
+func TestAnAgentServesNoMetricsOrProfilesToARevokedName(t *testing.T) {
+	ca, dir, metrics := identitytest.New(t), memoryDir(t), freeAddress(t)
+	peers, addresses := threePeers(t)
+	start := func(process func(context.Context) error) (stop func()) {
+		ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
+		var done sync.WaitGroup
+		done.Go(func() { _ = process(ctx) })
+		stop = func() {
+			cancel()
+			done.Wait()
+		}
+		t.Cleanup(stop)
+		return stop
+	}
+	server := ServerConfig{
+		ID: "s1", DataDir: filepath.Join(dir, "s1"), RaftAddress: peers[0].RaftAddress, GRPCAddress: addresses[0], Peers: peers[:1],
+		TLS: ca.Files("s1.server", time.Hour),
+	}
+	agent := AgentConfig{
+		Node: "n1", DataDir: filepath.Join(dir, "n1"), Servers: addresses[:1], TLS: ca.Files("n1.agent", time.Hour),
+		MetricsAddress: metrics, StopTimeout: time.Second,
+	}
+	stopServer := start(func(ctx context.Context) error { return Server(ctx, server) })
+	start(func(ctx context.Context) error { return Agent(ctx, agent) })
+	api, err := client.New(client.Config{Addresses: addresses[:1], TLS: client.TLSFiles(ca.Files("ann.operator", time.Hour))})
+	require.NoError(t, err)
+	defer api.Close()
+	require.Eventually(t, func() bool {
+		_, err := api.Node(t.Context(), "n1", nil)
+		if err == nil { // it is rejected until the leader has raised the feature level
+			_, err = weirv1.NewRevocationsClient(api).Revoke(t.Context(), &weirv1.RevokeRequest{Name: "bob"})
+		}
+		return err == nil
+	}, patience, 50*time.Millisecond)
+
+	expect := func(caller, path string, status int) {
+		web := http.Client{Transport: &http.Transport{TLSClientConfig: ca.Store(caller).MetricsClient(), DisableKeepAlives: true}}
+		response, err := web.Get("https://" + metrics + path)
+		require.NoError(t, err)
+		require.NoError(t, response.Body.Close())
+		require.Equal(t, status, response.StatusCode, "%s: %s", caller, path)
+	}
+	expect("bob.operator", "/debug/pprof/goroutine", http.StatusForbidden)
+	expect("ann.operator", "/debug/pprof/goroutine", http.StatusOK)
+	stopServer()
+	expect("bob.reader", "/metrics", http.StatusForbidden)
+	expect("ann.reader", "/metrics", http.StatusOK)
 }
