@@ -126,6 +126,10 @@ func TestChromiumAuthenticatesWithTLS(t *testing.T) {
 	require.Contains(t, open("https://s1.example.com:"+port+"/openapi.json"), "weir.v1.Nodes/GetNode")
 	require.Contains(t, open("https://other.example.com:"+port+"/"), "ERR_CERT_COMMON_NAME_INVALID")
 
+	run("weir tls issue server s1 --out stolen --host bank.example.com")
+	impostor, _ := startHTTPServer(t, s1.FilesIn(filepath.Join(home, "stolen")))
+	require.Contains(t, open("https://"+strings.Replace(impostor, "127.0.0.1", "bank.example.com", 1)+"/"), "ERR_CERT_")
+
 	// The browser presents alice's certificate for another site's page too. This also shows that it accepts the IP address.
 	site := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = fmt.Fprintf(w, `<!doctype html><form method=post enctype=text/plain action="https://%s/weir.v1.Nodes/StartDrain"></form>

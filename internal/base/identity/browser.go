@@ -5,7 +5,11 @@ import (
 	"crypto/x509"
 	"fmt"
 	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -73,6 +77,56 @@ func hostsOf(path string) (hosts []string) {
 		hosts = append(hosts, ip.String())
 	}
 	return hosts
+}
+
+// BrowserCA is the file of a CA directory that browsers import.
+const BrowserCA = "browser-ca.crt"
+
+// WriteBrowserCA writes a copy of the CA's certificate that is valid only for the hosts of the servers' certificates in dir.
+//
+// A browser that trusted ca.crt would accept any site from whoever has ca.key. The CA itself cannot have name constraints, because the
+// hosts are not known when it is created. A certificate with the same subject and key verifies the same signatures, and can have them.
+func (a *Authority) WriteBrowserCA(dir string) (path string, hosts []string, err error) {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return "", nil, err
+	}
+	for _, entry := range entries {
+		if strings.HasSuffix(entry.Name(), "."+string(Server)+".crt") {
+			hosts = append(hosts, hostsOf(filepath.Join(dir, entry.Name()))...)
+		}
+	}
+	hosts = slices.Compact(slices.Sorted(slices.Values(hosts)))
+	ca := a.bundle[0]
+	template := &x509.Certificate{
+		RawSubject: ca.RawSubject, SubjectKeyId: ca.SubjectKeyId, NotBefore: ca.NotBefore, NotAfter: ca.NotAfter,
+		IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true, KeyUsage: x509.KeyUsageCertSign,
+	}
+	constrain(template, hosts)
+	der, err := x509.CreateCertificate(rand.Reader, template, template, a.key.Public(), a.key)
+	if err != nil {
+		return "", nil, fmt.Errorf("sign the CA's certificate for browsers: %w", err)
+	}
+	path = filepath.Join(dir, BrowserCA)
+	return path, hosts, writeFile(path, encodeCertificates(&x509.Certificate{Raw: der}), 0o644, true)
+}
+
+// constrain limits a CA to some hosts, and to Weir's own names, which every server's certificate has too.
+func constrain(ca *x509.Certificate, hosts []string) {
+	ca.PermittedDNSDomainsCritical = true
+	ca.PermittedDNSDomains = []string{"weir"}
+	for _, host := range hosts {
+		if ip, err := netip.ParseAddr(host); err == nil {
+			ca.PermittedIPRanges = append(ca.PermittedIPRanges, &net.IPNet{IP: ip.AsSlice(), Mask: net.CIDRMask(ip.BitLen(), ip.BitLen())})
+		} else {
+			ca.PermittedDNSDomains = append(ca.PermittedDNSDomains, host)
+		}
+	}
+	if len(ca.PermittedIPRanges) == 0 { // a kind of name without any constraint is unrestricted
+		ca.ExcludedIPRanges = []*net.IPNet{
+			{IP: net.IPv4zero.To4(), Mask: net.CIDRMask(0, 32)}, {IP: net.IPv6zero, Mask: net.CIDRMask(0, 128)},
+		}
+	}
 }
 
 // PKCS12Encoder is supplied by the caller, because every worker links this package, and none needs a library for that format.

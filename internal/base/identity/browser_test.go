@@ -66,3 +66,30 @@ func TestPKCS12HoldsTheCertificateUnderAPassword(t *testing.T) {
 	require.NotNil(t, key)
 	require.True(t, cert.Equal(leafOf(t, files)))
 }
+
+func TestTheBrowsersCAIsValidOnlyForTheServersHosts(t *testing.T) {
+	ca, id := identitytest.New(t), identity.Identity{Name: "s1", Role: identity.Server}
+	issue := func(dir string, hosts ...string) *x509.Certificate {
+		with, err := ca.WithHosts(hosts...)
+		require.NoError(t, err)
+		require.NoError(t, with.Issue(dir, time.Now(), time.Hour, true, id))
+		return leafOf(t, id.FilesIn(dir))
+	}
+	for _, hosts := range [][]string{{"s1.example.com"}, {"192.0.2.1"}, {"localhost", "127.0.0.1", "::1"}} {
+		dir := t.TempDir()
+		server := issue(dir, hosts...)
+		path, _, err := ca.WriteBrowserCA(dir)
+		require.NoError(t, err)
+		bundle, err := os.ReadFile(path)
+		require.NoError(t, err)
+		options := x509.VerifyOptions{Roots: x509.NewCertPool(), DNSName: hosts[0]}
+		require.True(t, options.Roots.AppendCertsFromPEM(bundle))
+		_, err = server.Verify(options)
+		require.NoError(t, err)
+
+		for _, options.DNSName = range []string{"bank.example.com", "192.0.2.2", "2001:db8::2"} {
+			_, err := issue(t.TempDir(), options.DNSName).Verify(options)
+			require.ErrorContains(t, err, "not authorized to sign for this name", "%s beside %v", options.DNSName, hosts)
+		}
+	}
+}

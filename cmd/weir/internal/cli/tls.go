@@ -109,7 +109,7 @@ type tlsIssueCmd struct {
 	Host   []string `placeholder:"HOST" help:"For a server: host name or IP address at which browsers reach the console; repeatable. Default: those of the replaced certificate."`
 	Group  []string `sep:"none" placeholder:"GROUP" help:"For an operator or reader: give access only to this group; repeatable. ROLE becomes group-operator or group-reader."`
 	Team   []string `sep:"none" placeholder:"GROUP" help:"For a worker: the groups of its team, whose quota of shards then applies when it creates its group; repeatable. Default: those of the replaced certificate."`
-	PKCS12 bool     `name:"pkcs12" help:"For an operator or reader: also write NAME.ROLE.p12 for browsers, and print its password."`
+	PKCS12 bool     `name:"pkcs12" help:"For an operator or reader: also write NAME.ROLE.p12 and browser-ca.crt for browsers, and print the password."`
 }
 
 // Run issues the certificates.
@@ -158,7 +158,18 @@ func (c *tlsIssueCmd) Run(x *call) error {
 			return err
 		}
 	}
-	return nil
+	return c.writeBrowserCA(x, ca, out)
+}
+
+func (c *tlsIssueCmd) writeBrowserCA(x *call, ca *identity.Authority, out string) error {
+	if !c.PKCS12 && len(c.Host) == 0 {
+		return nil
+	}
+	path, hosts, err := ca.WriteBrowserCA(out)
+	if err != nil {
+		return err
+	}
+	return x.printLine("wrote %s; a browser that imports it trusts the CA only for these hosts: %s", path, orElse(strings.Join(hosts, ", "), "none"))
 }
 
 func (c *tlsIssueCmd) identities(out string) (ids []identity.Identity, err error) {
