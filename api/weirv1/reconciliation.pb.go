@@ -35,7 +35,7 @@ const (
 	CatalogAction_CATALOG_ACTION_RECORD CatalogAction = 3
 	// Add the table, with a copy.
 	CatalogAction_CATALOG_ACTION_JOIN CatalogAction = 4
-	// Rename or drop the table and its replica.
+	// Only agents of release 0.6.0 and earlier propose this, for a table that has lost its name. The leader treats it as REPORT.
 	CatalogAction_CATALOG_ACTION_DISPLACE CatalogAction = 5
 	// Copy the table again.
 	CatalogAction_CATALOG_ACTION_COPY CatalogAction = 6

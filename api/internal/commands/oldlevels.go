@@ -40,8 +40,14 @@ func checkedResume(view *fsm.View, req *weirv1.ResumeChangefeedRequest) (fsm.Com
 	command, err := resumeChangefeed(req)
 	resume, ok := command.(*fsm.ResumeChangefeed)
 	_, repeated := view.Request(fsm.RequestID(req.GetHeader().GetRequestId()))
-	if !ok || repeated || view.Meta().Level >= fsm.Level2 {
+	if !ok || repeated {
 		return command, err
+	}
+	if err := checkNotBeyondWAL(view, resume); err != nil {
+		return nil, err
+	}
+	if view.Meta().Level >= fsm.Level2 {
+		return command, nil
 	}
 	if v := view.CheckRewind(resume); !v.OK() {
 		v.Index = view.Meta().Index

@@ -4,7 +4,9 @@ import (
 	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/shellword"
 	"github.com/weir-project/weir/internal/replication/feeduri"
+	"github.com/weir-project/weir/internal/replication/inspection"
 	"github.com/weir-project/weir/internal/replication/taskreason"
 )
 
@@ -26,4 +28,17 @@ func Recopy(view *fsm.View, req *weirv1.ResumeChangefeedRequest) (*fsm.ResumeCha
 			Next("remove changefeed %s, drop its tables at the sink, and create it again", name)
 	}
 	return &fsm.ResumeChangefeed{Name: name, Recopy: true}, nil
+}
+
+// checkNotBeyondWAL rejects an ordinary resume of a changefeed whose source has been seen without WAL that the changefeed had passed.
+// That WAL may have grown past the position since, and the source need not show any more that it has gone back.
+func checkNotBeyondWAL(view *fsm.View, resume *fsm.ResumeChangefeed) error {
+	feed, _ := view.Changefeed(resume.Name)
+	if feed.Status != fsm.ChangefeedIsFailed || feed.Reason != inspection.ReasonBeyondWAL || resume.Force {
+		return nil
+	}
+	return apierror.TaskFailure(inspection.ReasonBeyondWAL,
+		"changefeed %s has failed because its source's WAL ended before its position, so resuming it would skip changes", feed.Name).
+		Next("save the rows that only the sink has, and run weir changefeed resume %s --recopy; "+
+			"only if the agents had reached the wrong server, use --force instead", shellword.Quote(feed.Name))
 }

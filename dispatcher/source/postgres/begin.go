@@ -18,6 +18,9 @@ import (
 // which no transaction can have: WAL records are aligned to 8 bytes, and so is every transaction's ts.
 func copyFrom(end uint64) fsm.Position { return fsm.Position{TS: end + 1, Stage: fsm.StageNone} }
 
+// isCopyStart reports whether copyFrom has made a position's ts.
+func isCopyStart(at fsm.Position) bool { return at.TS == copyFrom(walNeeded(at)).TS }
+
 // Anchor describes a changefeed's persistent replication slot and its start position.
 type Anchor struct {
 	// Slot names the replication slot that retains the changefeed's WAL. Created is false if it already existed.

@@ -118,6 +118,9 @@ func (c *tableCopy) start(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	if t, ok := c.spec.Timeline.(*placementTimeline); ok {
+		raise(&t.horizon, c.snapshot.at)
+	}
 	c.borrowed, err = loc.borrowLive(ctx)
 	if err != nil {
 		return err

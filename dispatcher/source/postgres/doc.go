@@ -41,6 +41,7 @@
 //  5. pages.go: the resumable copy. live.go and durable.go make it safe to query a table that is ahead of the stream.
 //  6. inspect.go: the periodic check of the anchor, the publication and the event triggers.
 //  7. failover.go: when a changefeed may follow a promoted standby. standbys.go waits for standbys, so that it may.
+//     restore.go notices a server that has gone back in time.
 //  8. reader.go and copy.go: the reader and the copy for wal2json, the fallback if pgoutput cannot be used.
 //
 // All queries outside the streams share the few connections of pool.go.

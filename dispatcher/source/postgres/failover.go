@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"sync/atomic"
 
+	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weir-project/weir/dispatcher"
@@ -41,17 +43,32 @@ import (
 // span's position.
 //
 // None of this depends on the server's configuration, or on which standby is promoted. standbys.go only makes rule 3 succeed,
-// by waiting for the synchronized standbys. The one assumption is that a timeline's number and its fork identify its WAL. A
-// server that is restored from a disk snapshot breaks it, and so do two standbys that are promoted at the same position.
+// by waiting for the synchronized standbys. A timeline's number and its fork do not identify its WAL if the server is restored
+// from a disk snapshot, or if two standbys are promoted at the same position. restore.go covers those cases.
 
-// markFormat has the timeline's number, the position at which it began, and the horizon.
-const markFormat = "%d/%d/%d"
+// mark is the content of a fence row's mark.
+type mark struct {
+	timeline
+
+	horizon uint64
+	// started names the server's incarnation, and retained is a restart_lsn that the anchor has had, or 0; see restore.go.
+	started, retained uint64
+}
+
+// markFormat has the fields of a mark in their order. Release 0.6.0 and earlier write and read only the first three.
+const markFormat = "%d/%d/%d/%d/%d"
+
+func parseMark(text string) (m mark, ok bool) {
+	n, err := fmt.Sscanf(text, markFormat, &m.number, &m.began, &m.horizon, &m.started, &m.retained)
+	return m, err == nil || (n == 3 && strings.Count(text, "/") == 2)
+}
 
 // placementTimeline implements [dispatcher.Timeline].
 type placementTimeline struct {
-	loc     *location // bound to the server
-	history *timelineHistory
-	horizon atomic.Uint64
+	loc               *location // bound to the server
+	history           *timelineHistory
+	incarnations      incarnations
+	horizon, retained atomic.Uint64
 
 	// note and end, the end of the WAL when the placement started, stand in for the mark that releases 0.1.0 and 0.2.0 omit.
 	note publicationNote
@@ -60,29 +77,27 @@ type placementTimeline struct {
 
 var _ dispatcher.TimelineSource = (*Source)(nil)
 
-// Timeline implements [dispatcher.TimelineSource]. It returns nil unless the changefeed reads pgoutput at spec.Start.
+// Timeline implements [dispatcher.TimelineSource]. It returns nil if the changefeed has no publication.
 func (s *Source) Timeline(ctx context.Context, spec dispatcher.SourceSpec) (dispatcher.Timeline, error) {
 	loc, err := s.locate(&spec)
 	if err != nil {
 		return nil, err
 	}
 	t := &placementTimeline{loc: &loc}
+	name := SlotName(spec.Cluster, spec.Changefeed)
 	var server serverIdentity
 	err = loc.query(ctx, "identify the server", func(conn *pgconn.PgConn) (err error) {
-		t.note, err = readAnyNote(ctx, conn, SlotName(spec.Cluster, spec.Changefeed))
-		if err != nil || t.note.Format == 0 {
+		t.note, err = readAnyNote(ctx, conn, name)
+		if err != nil || !t.note.exists() {
 			return err
 		}
 		server, err = identify(ctx, conn)
-		if err == nil {
-			t.end, err = walEnd(ctx, conn)
+		if err != nil {
+			return err
 		}
-		return err
+		return t.begin(ctx, conn, name, server, spec.Start)
 	})
-	if err != nil || t.note.Format == 0 || spec.Start.TS < t.note.From {
-		return nil, err
-	}
-	if err := loc.checkSystem(server, &t.note); err != nil {
+	if err != nil || !t.note.exists() {
 		return nil, err
 	}
 	loc.server = server
@@ -93,31 +108,54 @@ func (s *Source) Timeline(ctx context.Context, spec dispatcher.SourceSpec) (disp
 	return t, loc.awaitStart(ctx, spec.Start, t.end)
 }
 
+// begin does what must precede the placement's claim at the server.
+func (t *placementTimeline) begin(ctx context.Context, conn *pgconn.PgConn, name string, server serverIdentity, start fsm.Position) (err error) {
+	if err := t.loc.checkSystem(server, &t.note); err != nil {
+		return err
+	}
+	t.end, err = walEnd(ctx, conn)
+	if err != nil {
+		return err
+	}
+	t.incarnations, err = recordIncarnation(ctx, conn, name, &t.note)
+	if err != nil || !isCopyStart(start) || walNeeded(start) > t.end {
+		return err
+	}
+	// The claim stores this position, and a crash must not leave the WAL shorter.
+	return awaitFlush(ctx, conn, pglogrepl.LSN(walNeeded(start)).String())
+}
+
 // Mark implements [dispatcher.Timeline].
 func (t *placementTimeline) Mark() string {
-	return fmt.Sprintf(markFormat, t.history.current.number, t.history.current.began, t.horizon.Load())
+	return fmt.Sprintf(markFormat, t.history.current.number, t.history.current.began, t.horizon.Load(), t.loc.server.started, t.retained.Load())
 }
 
 // Inherit implements [dispatcher.Timeline].
-func (t *placementTimeline) Inherit(mark string, resume fsm.Position) error {
-	if mark == "" {
-		t.raise(t.end)
+func (t *placementTimeline) Inherit(text string, resume fsm.Position) error {
+	if text == "" {
+		raise(&t.horizon, t.end)
 		return t.loc.checkUnmarked(t.loc.server, &t.note)
 	}
-	var written timeline
-	var horizon uint64
-	if _, err := fmt.Sscanf(mark, markFormat, &written.number, &written.began, &horizon); err != nil {
-		return t.loc.diverged("cannot be compared with the sink, whose fence row has the invalid mark %q", mark)
+	written, ok := parseMark(text)
+	if !ok {
+		return t.loc.diverged("cannot be compared with the sink, whose fence row has the invalid mark %q", text)
 	}
-	horizon = max(horizon, walNeeded(resume))
+	written.horizon = max(written.horizon, walNeeded(resume))
 	current := t.history.current
-	switch fork, isAncestor := t.history.forks[written]; {
-	case written == current, isAncestor && horizon <= fork:
-		t.raise(horizon)
+	switch fork, isAncestor := t.history.forks[written.timeline]; {
+	case written.timeline == current:
+		if evidence := t.incarnations.loss(written); evidence != "" {
+			return t.wentBack(written, evidence)
+		}
+		raise(&t.horizon, written.horizon)
+		raise(&t.retained, written.retained)
+		return nil
+	case isAncestor && written.horizon <= fork: // a standby's copy of the anchor may lag, so retained says nothing about it
+		raise(&t.horizon, written.horizon)
 		return nil
 	case isAncestor:
 		return t.loc.diverged("has failed over and left timeline %d at position %d, but the sink has been written up to %d",
-			written.number, fork, horizon)
+			written.number, fork, written.horizon)
 	case written.number > current.number:
 		return &dispatcher.StopError{
 			Reason: ReasonDiverged, MayHeal: true,
@@ -132,11 +170,11 @@ func (t *placementTimeline) Inherit(mark string, resume fsm.Position) error {
 	}
 }
 
-// raise raises the horizon.
-func (t *placementTimeline) raise(to uint64) {
+// raise sets a position, unless that would lower it.
+func raise(position *atomic.Uint64, to uint64) {
 	for {
-		old := t.horizon.Load()
-		if to <= old || t.horizon.CompareAndSwap(old, to) {
+		old := position.Load()
+		if to <= old || position.CompareAndSwap(old, to) {
 			return
 		}
 	}
@@ -186,7 +224,7 @@ func (l *location) checkUnmarked(server serverIdentity, note *publicationNote) e
 func (a *tableAccess) dependOn(ctx context.Context, end uint64) error {
 	err := a.upstream.standbys.await(ctx, end, &a.wait)
 	if err == nil && a.timeline != nil {
-		a.timeline.raise(end)
+		raise(&a.timeline.horizon, end)
 	}
 	return err
 }

@@ -14,8 +14,8 @@ import (
 // serverIdentity tells apart the primaries to which one URI can lead. It includes the start time, because two promoted standbys
 // can choose the same timeline number.
 type serverIdentity struct {
-	system, started string
-	timeline        uint64
+	system            string
+	started, timeline uint64 // started is in Unix microseconds
 }
 
 // identify returns the identity of a session's server. It fails on a standby, and a primary cannot change its timeline without
@@ -25,11 +25,11 @@ func identify(ctx context.Context, conn *pgconn.PgConn) (serverIdentity, error) 
 	if known, ok := conn.CustomData()[key].(serverIdentity); ok {
 		return known, nil
 	}
-	row, err := singleRow(querySimple(ctx, conn, "SELECT "+historyColumns+", pg_postmaster_start_time()"))
+	row, err := singleRow(querySimple(ctx, conn, "SELECT "+historyColumns+", (extract(epoch FROM pg_postmaster_start_time()) * 1e6)::bigint"))
 	if err != nil {
 		return serverIdentity{}, err
 	}
-	server := serverIdentity{system: row.at(0), started: row.at(2)}
+	server := serverIdentity{system: row.at(0), started: row.number(2)}
 	server.timeline, err = strconv.ParseUint(row.at(1), 10, 32)
 	if err == nil {
 		conn.CustomData()[key] = server

@@ -21,7 +21,8 @@ import (
 // the event triggers, and pgoutput silently follows an altered publication. A paused changefeed has no readers at all.
 //
 // The leader therefore has an agent inspect each source database every few seconds, and derives the changefeeds' health
-// from the findings. An inspection also has side effects, which withheld.go, idleanchor.go and inspect_failover.go explain.
+// from the findings. An inspection also has side effects, which restore.go, withheld.go, idleanchor.go and inspect_failover.go
+// explain.
 
 // Inspect checks the anchor, the publication and the event triggers of each requested changefeed, all in one source
 // database and over one connection. It also advances idle anchors, and requests new copies of tables whose changes an
@@ -75,6 +76,9 @@ func (in *inspector) inspect(ctx context.Context) error {
 	}
 	if slot.limited {
 		in.report.SafeBytes = new(slot.safeBytes)
+	}
+	if err := in.recordIncarnation(ctx); err != nil {
+		return err
 	}
 	plugin, err := in.plugin(ctx, &slot)
 	if err != nil {

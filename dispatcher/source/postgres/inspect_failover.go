@@ -9,8 +9,8 @@ import (
 )
 
 // enableFailover turns the anchor into a failover slot, if an earlier release has created it or the changefeed has migrated to
-// pgoutput. An anchor from which wal2json may still be read stays as it is: that reader cannot detect a failover, and is stopped
-// only by the loss of its slot.
+// pgoutput. An anchor from which wal2json may still be read stays as it is: that reader does not wait for standbys, and without
+// marks it is stopped only by the loss of its slot.
 func (in *inspector) enableFailover(ctx context.Context) error {
 	if serverVersion(in.conn) < failoverVersion || in.report.Anchor < in.note.From {
 		return nil

@@ -143,7 +143,7 @@ func recoverChanges(ctx context.Context, conn *pgconn.PgConn) error {
 		return err
 	}
 	_, err = queryParams(ctx, conn, "SELECT weir_source.recover() WHERE NOT EXISTS ("+startQuery+")")
-	if hasCode(err, "25006") || hasCode(err, codeNoPrivilege) { // read_only_sql_transaction
+	if mayNotWrite(err) {
 		return nil // streaming needs neither; the administrator's next installation refills the table
 	}
 	return err

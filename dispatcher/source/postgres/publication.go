@@ -27,6 +27,7 @@ import (
 // Timeline identify the server on which the publication was created. Timeline stays when the changefeed follows a
 // failover, so that agents of release 0.2.0, which cannot follow one, stop.
 type publicationNote struct {
+	// Format is 0 for a changefeed that reads only wal2json, whose publication exists for the sake of Incarnations.
 	Format   int    `json:"weir"`
 	System   string `json:"system"`
 	Timeline string `json:"timeline"`
@@ -41,13 +42,21 @@ type publicationNote struct {
 	// withheld.go. WithheldAll covers all tables, and is set if the option publish has left out a kind of change.
 	WithheldAll bool           `json:"withheld_all,omitempty"`
 	Withheld    []fsm.TableRef `json:"withheld,omitempty"`
+	// Incarnations shows whether the server has gone back in time; see restore.go.
+	Incarnations incarnations `json:"incarnations,omitempty"`
 }
+
+// exists is false for the zero note.
+func (n publicationNote) exists() bool { return n.System != "" }
 
 // String returns the text of the comment.
 func (n publicationNote) String() string {
 	text, _ := json.Marshal(n) // it cannot fail
 	return string(text)
 }
+
+// noteFormat is the Format of a changefeed that reads pgoutput.
+const noteFormat = 1
 
 // never is a position that no changefeed reaches.
 const never = math.MaxUint64
@@ -84,7 +93,7 @@ func updateNote(ctx context.Context, conn *pgconn.PgConn, name string, change fu
 		return err
 	}
 	note, err := readAnyNote(ctx, conn, name)
-	if err != nil || note.Format == 0 {
+	if err != nil || !note.exists() {
 		return err // readers and inspections report a lost publication
 	}
 	change(&note)
@@ -165,8 +174,19 @@ func serverVersion(conn *pgconn.PgConn) int {
 }
 
 // writePublication creates the publication if necessary, and writes its note for the server's current history.
-func writePublication(ctx context.Context, conn *pgconn.PgConn, name string, from uint64) error {
+func writePublication(ctx context.Context, conn *pgconn.PgConn, name string, format int, from uint64) error {
+	server, err := identify(ctx, conn)
+	if err != nil {
+		return err
+	}
 	for {
+		old, err := readAnyNote(ctx, conn, name)
+		if err != nil {
+			return err
+		}
+		if len(old.Incarnations) == 0 {
+			old.Incarnations = incarnations{{Started: server.started}}
+		}
 		now, err := singleRow(queryParams(ctx, conn,
 			"SELECT "+historyColumns+", EXISTS (SELECT FROM pg_publication WHERE pubname = $1), pg_current_xact_id()", name))
 		if err != nil {
@@ -176,7 +196,10 @@ func writePublication(ctx context.Context, conn *pgconn.PgConn, name string, fro
 		if err != nil {
 			return err
 		}
-		note := publicationNote{Format: 1, System: now.at(0), Timeline: now.at(1), From: from, CheckAfter: xid}.String()
+		if format == 0 {
+			xid = 0
+		}
+		note := publicationNote{Format: format, System: now.at(0), Timeline: now.at(1), From: from, CheckAfter: xid, Incarnations: old.Incarnations}.String()
 		create := ""
 		if now.at(2) != "t" {
 			create = "CREATE PUBLICATION " + quote(name)
@@ -214,7 +237,7 @@ func (l *location) setUpPublication(ctx context.Context, conn *pgconn.PgConn, na
 	if err := l.checkTrigger(ctx, conn, pgoutput); err != nil {
 		return err
 	}
-	if err := writePublication(ctx, conn, name, 0); err != nil {
+	if err := writePublication(ctx, conn, name, noteFormat, 0); err != nil {
 		return err
 	}
 	if err := recoverChanges(ctx, conn); err != nil {

@@ -17,6 +17,7 @@ import (
 type readerBase struct {
 	source        *Source
 	upstream      *upstream
+	timeline      *placementTimeline // nil if the sink stores no marks
 	cursor        *cursor
 	releasePoints releasePoints
 	window        replayWindow
@@ -46,7 +47,10 @@ func (f *readerBase) Release(ctx context.Context, at fsm.Position) error {
 		began := clock.Wall()
 		err := advance(ctx, conn, f.upstream.anchor, to)
 		f.nextRelease = began.Add(min(releaseRest*clock.Wall().Sub(began), maxReleaseRest))
-		return err
+		if err != nil || f.timeline == nil {
+			return err
+		}
+		return f.timeline.noteRetained(ctx, conn, f.upstream.anchor)
 	})
 }
 

@@ -168,6 +168,6 @@ func Migrate(ctx context.Context, uri, slot string, tables []dispatcher.TableNam
 		if err != nil {
 			return err
 		}
-		return writePublication(ctx, conn, slot, copyFrom(end).TS)
+		return writePublication(ctx, conn, slot, noteFormat, copyFrom(end).TS)
 	})
 }

@@ -137,6 +137,7 @@ const (
 	codeNoTable     = "42P01" // undefined_table
 	codeNoSchema    = "3F000" // invalid_schema_name
 	codeNoPrivilege = "42501" // insufficient_privilege
+	codeReadOnly    = "25006" // read_only_sql_transaction
 )
 
 // ensureAnchor returns the anchor, creating it if necessary. Creation waits for the server's open transactions.

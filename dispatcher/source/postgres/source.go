@@ -142,6 +142,9 @@ func (s *Source) TracksCopies(ctx context.Context, spec dispatcher.SourceSpec) (
 				slot, _, err = loc.establish(ctx, conn, anchor, &Setup{})
 			}
 		}
+		if err == nil && slot.plugin == wal2json {
+			err = noteWal2json(ctx, conn, anchor)
+		}
 		if err != nil {
 			return err
 		}
@@ -201,6 +204,7 @@ func (s *Source) openWal2json(
 		return nil, err
 	}
 	r := &reader{readerBase: readerBase{source: s, upstream: s.acquireUpstream(*loc, slot.Name, wal2json)}, spec: spec, until: until}
+	r.timeline, _ = spec.Timeline.(*placementTimeline)
 	r.missing.Store(missing)
 	r.copying = !spec.Trigger && needsInitialCopy(&spec)
 	r.assembler = changelog.NewAssembler(spec, r)

@@ -140,7 +140,7 @@ func (r *trackedReader) ExplainHold() (reason string, parts advice.Message, age 
 // from a reader, which has waited. end is the end of the WAL; checkStart rejects a start beyond it.
 func (l *location) awaitStart(ctx context.Context, start fsm.Position, end uint64) error {
 	needed := walNeeded(start)
-	if start.TS != copyFrom(needed).TS || needed > end {
+	if !isCopyStart(start) || needed > end {
 		return nil
 	}
 	gate := newStandbyGate(l)

@@ -17,10 +17,10 @@ func TestInheritAcceptsOnlyWhatPrecedesTheFork(t *testing.T) {
 		resume        uint64
 		want, problem string
 	}{
-		"same timeline":          {mark: "4/1600/0", resume: 5000, want: "4/1600/5000"},
-		"at the fork":            {mark: "2/800/1600", resume: 808, want: "4/1600/1600"},
-		"start at the fork":      {mark: "2/800/0", resume: 1601, want: "4/1600/1600"},
-		"two failovers":          {mark: "1/0/0", resume: 800, want: "4/1600/800"},
+		"same timeline":          {mark: "4/1600/0", resume: 5000, want: "4/1600/5000/30/0"},
+		"at the fork":            {mark: "2/800/1600", resume: 808, want: "4/1600/1600/30/0"},
+		"start at the fork":      {mark: "2/800/0", resume: 1601, want: "4/1600/1600/30/0"},
+		"two failovers":          {mark: "1/0/0", resume: 800, want: "4/1600/800/30/0"},
 		"barrier after the fork": {mark: "2/800/0", resume: 1615, problem: "left timeline 2"},
 		"page after the fork":    {mark: "2/800/1608", resume: 808, problem: "left timeline 2"},
 		"after the first fork":   {mark: "1/0/0", resume: 808, problem: "left timeline 1"},
@@ -28,10 +28,18 @@ func TestInheritAcceptsOnlyWhatPrecedesTheFork(t *testing.T) {
 		"same number":            {mark: "4/1608/0", resume: 1608, problem: "does not descend"},
 		"former primary":         {mark: "5/2000/0", resume: 2000, problem: "former primary"},
 		"earlier release":        {resume: 8, problem: "add timeline=4"},
+		"same incarnation":       {mark: "4/1600/0/30/1800", resume: 5000, want: "4/1600/5000/30/1800"},
+		"restart":                {mark: "4/1600/0/10/1800", resume: 2000, want: "4/1600/2000/30/1800"},
+		"failover with a lag":    {mark: "2/800/0/5/1200", resume: 1600, want: "4/1600/1600/30/0"},
+		"lost incarnation":       {mark: "4/1600/0/20/0", resume: 1608, problem: "before the start of the server"},
+		"lost WAL":               {mark: "4/1600/2008/10/0", resume: 1608, problem: "WAL up to position 2000"},
+		"lost advance":           {mark: "4/1600/0/10/1808", resume: 2000, problem: "slot at position 1800"},
+		"damaged incarnation":    {mark: "4/1600/0/x", problem: "invalid mark"},
 		"damaged":                {mark: "4/x", problem: "invalid mark"},
 	} {
 		placement := &placementTimeline{
-			loc: &location{changefeed: "app", server: serverIdentity{timeline: 4}}, history: history, note: publicationNote{Timeline: "1"},
+			loc: &location{changefeed: "app", server: serverIdentity{timeline: 4, started: 30}}, history: history,
+			note: publicationNote{Timeline: "1"}, incarnations: incarnations{{Started: 10}}.followedBy(30, 2000, 1800),
 		}
 		err := placement.Inherit(test.mark, fsm.At(test.resume))
 		if test.problem == "" {
@@ -44,4 +52,14 @@ func TestInheritAcceptsOnlyWhatPrecedesTheFork(t *testing.T) {
 	}
 	_, err = parseHistory(2, "1\n")
 	require.Error(t, err)
+}
+
+func TestAMarkOutlastsTheRemovalOfItsIncarnation(t *testing.T) {
+	var list incarnations
+	for i := range uint64(maxIncarnations + 1) {
+		list = list.followedBy(10+10*i, 800, 0)
+	}
+	require.Len(t, list, maxIncarnations)
+	require.Empty(t, list.loss(mark{started: 10, horizon: 800}))
+	require.NotEmpty(t, list.loss(mark{started: 25, horizon: 800}))
 }

@@ -125,7 +125,8 @@ func (s *Source) openTracked(
 		access: &tableAccess{upstream: u, name: spec.Table.Ref(), oid: uint32(spec.SourceID), catalog: installed.catalog},
 		read:   spec.Start, delivered: spec.Start, before: spool{dir: s.cfg.SpoolDir}, after: spool{dir: s.cfg.SpoolDir},
 	}
-	r.access.timeline, _ = spec.Timeline.(*placementTimeline)
+	r.timeline, _ = spec.Timeline.(*placementTimeline)
+	r.access.timeline = r.timeline
 	u.standbys.unsupported.Store(serverVersion(conn) < failoverVersion)
 	var base uint64
 	if needsInitialCopy(&spec) {

@@ -249,15 +249,15 @@ var catalog = []section{
 		{"PLUGIN_SWITCH", "A dispatcher of a migrated changefeed restarts once.", "Wait."},
 		{
 			"PUBLICATION_LOST SOURCE_DIVERGED",
-			"The publication is gone, or the source [has failed over](replication/source-problems.md#the-source-has-failed-over).",
+			"The publication is gone, or the source [has failed over or was restored](replication/source-problems.md#the-source-has-failed-over).",
 			"[Copy all tables again](replication/source-problems.md#a-replication-slot-is-lost).",
 		},
 		{"COPY_OUTDATED", "The schema changed before the table was copied.", "[Copy it again](replication/troubleshooting.md#copy-a-table-again)."},
 		{"SLOT_LOST", "The source discarded WAL that is still needed.", "[Copy all tables again](replication/source-problems.md#a-replication-slot-is-lost)."},
 		{
 			"START_BEYOND_WAL",
-			"The position is beyond the WAL; resuming later would skip changes.",
-			"Omit `--start`, or after a failover [copy again](replication/source-problems.md#a-replication-slot-is-lost).",
+			"The position is beyond the WAL. Resuming would skip changes, and is rejected.",
+			"Omit `--start`, or after a failover or a restore [copy again](replication/source-problems.md#a-replication-slot-is-lost).",
 		},
 		{
 			"SLOT_IN_USE",

@@ -2,11 +2,13 @@ package health
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/replication/inspection"
 )
 
 // These bound the size of a result.
@@ -77,6 +79,14 @@ func (e *evaluation) listSkipped(table fsm.Table, skip SkippedTable, sinceMS int
 	case automatic:
 		c.NeedsAction, c.Command = e.NowMS-sinceMS >= patienceMS, ""
 		c.NextStep = "Wait: Weir copies the table again by itself. A long transaction at the source can delay that."
+	case skip.Reason == inspection.ReasonUnknownTable:
+		isOfTable := func(f inspection.Finding) bool { return f.Reason == skip.Reason && f.Table == refOf(table) }
+		if slices.ContainsFunc(e.Differences, isOfTable) {
+			return // a reconciliation also knows whether the table has another name
+		}
+		c.NextStep = "If the table is back, run: " + c.Command + ". Otherwise drop it from the changefeed with the command below, " +
+			"which keeps its replica, and add it under its new name if it has one."
+		c.Command = e.tableConcern(table, "", "table drop").Command
 	default:
 		c.then("The command below then copies the table again.")
 	}

@@ -17,6 +17,8 @@ const (
 	ReasonPublicationLost = "PUBLICATION_LOST"
 	// ReasonDiverged means that the source's history is not the one that the changefeed has been reading.
 	ReasonDiverged = "SOURCE_DIVERGED"
+	// ReasonBeyondWAL means that the source's WAL ends before the changefeed's position.
+	ReasonBeyondWAL = "START_BEYOND_WAL"
 	// ReasonPublicationAltered means that the publication withholds changes of some tables.
 	ReasonPublicationAltered = "PUBLICATION_ALTERED"
 	// ReasonSlotAtRisk means that the slot has used most of max_slot_wal_keep_size.
@@ -45,7 +47,7 @@ const (
 
 // NeedsNewCopy reports whether a reason code means that the changefeed has missed changes, so that resuming cannot help.
 func NeedsNewCopy(reason string) bool {
-	return slices.Contains([]string{ReasonSlotLost, ReasonPublicationLost, ReasonDiverged}, reason)
+	return slices.Contains([]string{ReasonSlotLost, ReasonPublicationLost, ReasonDiverged, ReasonBeyondWAL}, reason)
 }
 
 // NewCopyStep is the next step for the reason codes of [NeedsNewCopy].

@@ -95,8 +95,6 @@ func repairTables(ctx context.Context, task *weirv1.Task, confirm postgres.Confi
 	for _, d := range task.GetRepairs() {
 		id := fsm.SourceID(d.GetSourceId())
 		switch d.GetAction() { //nolint:exhaustive // the leader does the rest itself
-		case weirv1.CatalogAction_CATALOG_ACTION_DISPLACE:
-			repairs.Displaced = append(repairs.Displaced, postgres.Displacement{ID: id, Name: nameOf(d.GetTable()).Ref()})
 		case weirv1.CatalogAction_CATALOG_ACTION_COPY:
 			repairs.Copy = append(repairs.Copy, id)
 		case weirv1.CatalogAction_CATALOG_ACTION_RESPELL:

@@ -44,6 +44,16 @@ func (f *feed) awaitConcern(t *testing.T, table, reason string) (found concern) 
 	return found
 }
 
+// dropMissing does what Weir leaves to the user for tables that were dropped or renamed without a trace in the log.
+func (f *feed) dropMissing(t *testing.T, tables ...string) {
+	t.Helper()
+	for _, table := range tables {
+		f.awaitHealth(t, "degraded")
+		f.follow(t, f.awaitConcern(t, "public."+table, "UNKNOWN_TABLE").Command)
+		f.sink.exec(t, "DROP TABLE "+table) // this fails if Weir has dropped or renamed it
+	}
+}
+
 func TestRenamesDoNotChangeWhichTablesAreSelected(t *testing.T) {
 	c, source, sink := pair(t, ordersAs("y"), ordersAs("named"), ordersAs("p_one"), ordersAs("x"), "UPDATE x SET v = 'secret'")
 	f := c.create(t, source, sink, tableFlags("y", "named", "p_*")...)
@@ -80,6 +90,8 @@ func TestChangesThatBypassTheEventTriggersAreRepaired(t *testing.T) {
 			source.exec(t, "VACUUM FULL vacuumed", ways[product](`ALTER TABLE rewritten ALTER v TYPE text USING v || '!';
 				ALTER TABLE renamed RENAME TO other; DROP TABLE dropped; ALTER TABLE widened ADD n int DEFAULT 7; ALTER TABLE narrowed DROP v;
 				ALTER TYPE mood RENAME VALUE 'old' TO 'new'; `+ordersAs("created")))
+			f.dropMissing(t, "renamed", "dropped")
+			f.run(t, "table", "add", f.name, "--table", "other")
 			f.requireEqualAfterWait(t)
 			f.awaitHealth(t, "ok")
 			require.Equal(t, before, f.sink.value(t, version), "a vacuum has caused a copy")
@@ -120,6 +132,7 @@ func TestParentsReturnTheSourcesRows(t *testing.T) {
 	f.pause(t)
 	source.exec(t, "DROP TABLE high", "ALTER TABLE tree ALTER v TYPE text USING 'x'", "ALTER TABLE base ADD n int DEFAULT 1")
 	c.run(t, "changefeed", "resume", f.name, "--recopy")
+	f.dropMissing(t, "high")
 	requireEqualParents()
 }
 

@@ -49,6 +49,7 @@ type randomFeed struct {
 	*feed
 	pattern *regexp.Regexp
 	named   []string // oids
+	unadded []string // oids of renamed tables that the administrator has yet to add again
 }
 
 // Whenever `weir changefeed wait` succeeds, each sink must have exactly the selected tables and rows, as read from the databases alone.
@@ -177,6 +178,7 @@ func (r *randomRun) checkAll() {
 // check waits for a changefeed, and then compares its sink with the source.
 func (r *randomRun) check(f *randomFeed) {
 	for attempt := 1; ; attempt++ {
+		r.addRenamed(f)
 		_, err := f.try(r.t, "changefeed", "wait", f.name, "--for", "90s")
 		if err == nil {
 			break
@@ -202,11 +204,15 @@ func (r *randomRun) check(f *randomFeed) {
 }
 
 // followConcerns acts as an administrator, and reports whether there was anything to do. Unless someone has bypassed or disturbed
-// Weir, the only question may be whether to replicate a table that has taken a named table's name.
+// Weir, the only question may be whether to replicate a table that has taken a named table's name, or what to do with one that
+// has lost its name in the WAL that a recopy has skipped.
 func (r *randomRun) followConcerns(f *randomFeed) (acted bool) {
 	for _, c := range f.concerns(r.t) {
 		if c.Table == "" || c.Command+c.Statement == "" || strings.Contains(c.Command, " explain ") || (r.disturbed && c.Reason == "REPLICA_UNVERIFIED") {
 			continue
+		}
+		if c.Reason == "UNKNOWN_TABLE" && strings.HasPrefix(c.Command, "weir table drop ") && !lostName.MatchString(c.Cause) {
+			continue // a reconciliation is about to say whether the table has another name
 		}
 		r.record("%s: following %+v", f.name, c)
 		r.count("concerns " + c.Reason)
@@ -216,7 +222,8 @@ func (r *randomRun) followConcerns(f *randomFeed) (acted bool) {
 			_, _ = f.try(r.t, "table", "drop", f.name, "--table", c.Table) // the concern may be outdated
 			continue
 		}
-		require.True(r.t, r.disturbed, "%s needs an administrator: %+v", f.name, c)
+		lostWAL := c.Reason == "UNKNOWN_TABLE" && r.counts["recopy"] > 0
+		require.True(r.t, r.disturbed || lostWAL, "%s needs an administrator: %+v", f.name, c)
 		if f.sink.product == postgres {
 			f.sink.exec(r.t, "DROP SCHEMA IF EXISTS reports CASCADE")
 		}
@@ -228,11 +235,45 @@ func (r *randomRun) followConcerns(f *randomFeed) (acted bool) {
 			out, _ := f.command("bash", "-c", c.Command).CombinedOutput()
 			r.record("%s", out)
 		}
+		if c.Reason == "UNKNOWN_TABLE" && strings.HasPrefix(c.Command, "weir table drop ") {
+			r.replaceMissing(f, c)
+		}
 	}
 	if acted {
 		time.Sleep(time.Second)
 	}
 	return acted
+}
+
+// lostName matches the cause that a reconciliation gives for UNKNOWN_TABLE.
+var lostName = regexp.MustCompile(`no longer has the table|table is named (\S+) at the source`)
+
+// replaceMissing takes the remaining steps for a table that has left the changefeed because it had lost its name.
+func (r *randomRun) replaceMissing(f *randomFeed, c concern) {
+	replica := c.Table
+	if f.sink.product != postgres {
+		replica = "`" + replica + "`"
+	}
+	_, err := f.sink.pool.Exec("DROP TABLE IF EXISTS " + replica)
+	r.record("drop %s: %v", replica, err)
+	if table, selected := r.selected(f)[lostName.FindStringSubmatch(c.Cause)[1]]; selected {
+		f.unadded = append(f.unadded, table.oid)
+	}
+}
+
+// addRenamed adds the tables that replaceMissing has noted. One may have to wait until another has given up its name.
+func (r *randomRun) addRenamed(f *randomFeed) {
+	for _, table := range r.tables() {
+		if !slices.Contains(f.unadded, table.oid) {
+			continue
+		}
+		_, err := f.try(r.t, "table", "add", f.name, "--table", table.name, "--existing-rows", "replace")
+		r.record("%s: add %s: %v", f.name, table.name, err)
+		if err == nil { // a table that is added by name stays under any name
+			f.named = append(f.named, table.oid)
+			f.unadded = slices.DeleteFunc(f.unadded, func(oid string) bool { return oid == table.oid })
+		}
+	}
 }
 
 // selected returns the source's tables that a changefeed has to replicate, including partitioned ones.

@@ -148,6 +148,8 @@ func TestAChangefeedOfRelease030LearnsItsTablesOIDs(t *testing.T) {
 
 	source.exec(t, "ALTER TABLE x RENAME TO z; ALTER TABLE y RENAME TO x", "INSERT INTO x VALUES (3); INSERT INTO p_dropped VALUES (3)",
 		unlogged("ALTER TABLE p_kept RENAME TO p_renamed; "+ordersAs("p_missed")))
+	f.dropMissing(t, "p_kept")
+	c.run(t, "table", "add", f.name, "--table", "p_renamed")
 	f.requireEqualAfterWait(t, "x", "p_renamed", "p_missed")
 	f.sink.requireTables(t, "x", "p_renamed", "p_missed", "p_dropped")
 	require.Equal(t, "2", f.sink.value(t, "SELECT count(*) FROM p_dropped"))

@@ -203,7 +203,7 @@ func (r *Reconciler) Round(ctx context.Context, id fsm.ChangefeedID) (Outcome, e
 	return current.outcome, err
 }
 
-// MayRepair runs a round, and reports whether a later one may still rename, drop or copy a table.
+// MayRepair runs a round, and reports whether a later one may still copy a table.
 func (r *Reconciler) MayRepair(ctx context.Context, id fsm.ChangefeedID, table *weirv1.TableRef) bool {
 	outcome, err := r.Round(ctx, id)
 	return errors.Is(err, taskboard.ErrObsolete) || slices.ContainsFunc(outcome.Unsettled, func(d *weirv1.CatalogDifference) bool {

@@ -129,15 +129,9 @@ func (r *round) judge(nowMS int64) (due []*suspect) {
 }
 
 func (r *round) canRepair(s *suspect) bool {
-	switch s.GetAction() { //nolint:exhaustive // the other actions share one rule
-	case weirv1.CatalogAction_CATALOG_ACTION_REPORT:
+	// An agent of release 0.6.0 or earlier proposes to displace a table that the source lacks, which would drop its replica.
+	if s.GetAction() == weirv1.CatalogAction_CATALOG_ACTION_REPORT || s.GetAction() == weirv1.CatalogAction_CATALOG_ACTION_DISPLACE {
 		return false
-	case weirv1.CatalogAction_CATALOG_ACTION_DISPLACE:
-		// A trigger that sends no traces would copy whichever table has the name now.
-		trigger, _ := r.view.Dispatcher(r.feed.Trigger)
-		if trigger.Incarnation != 0 && !slices.Contains(r.tasks.DeclarationOf(trigger.Incarnation).Capabilities, capability.Reconcile) {
-			return false
-		}
 	}
 	return s.GetCertain() || s.GetReason() == "" || r.state.repairs[subjectOf(s.CatalogDifference)] < maxRepairs
 }
@@ -154,7 +148,7 @@ func (r *round) repair(ctx context.Context, due []*suspect) error {
 		switch action := s.GetAction(); {
 		case action == weirv1.CatalogAction_CATALOG_ACTION_MARK:
 			err = cmp.Or(err, r.mark(ctx, fsm.TableID(s.GetTableId())))
-		case action == weirv1.CatalogAction_CATALOG_ACTION_DISPLACE || !changesTables(action):
+		case !changesTables(action):
 			requests = append(requests, s.CatalogDifference)
 		}
 	}
@@ -180,7 +174,6 @@ func (r *round) repair(ctx context.Context, due []*suspect) error {
 func changesTables(action weirv1.CatalogAction) bool {
 	return slices.Contains([]weirv1.CatalogAction{
 		weirv1.CatalogAction_CATALOG_ACTION_BIND, weirv1.CatalogAction_CATALOG_ACTION_RECORD, weirv1.CatalogAction_CATALOG_ACTION_JOIN,
-		weirv1.CatalogAction_CATALOG_ACTION_DISPLACE,
 	}, action)
 }
 
@@ -225,8 +218,6 @@ func addCorrection(command *fsm.ReconcileTables, d *weirv1.CatalogDifference) {
 		command.Outsiders = append(command.Outsiders, fsm.Outsider{ID: id, Standing: fsm.Standing(d.GetStanding()), Name: nameOf(d)})
 	case weirv1.CatalogAction_CATALOG_ACTION_JOIN:
 		command.Join = append(command.Join, fsm.TableMove{ID: id, To: nameOf(d)})
-	case weirv1.CatalogAction_CATALOG_ACTION_DISPLACE:
-		command.Displace = append(command.Displace, table)
 	}
 }
 

@@ -280,7 +280,7 @@ type changefeedResume struct {
 
 	Name  string `arg:"" help:"Name of the changefeed."`
 	From  string `placeholder:"POSITION" help:"Resume from TS or TS/STAGE, at or below the watermark. Default: each dispatcher's position."`
-	Force bool   `help:"Allow --from below the watermark: rewind and write all later changes again, in a new run."`
+	Force bool   `help:"Allow --from below the watermark: rewind and write all later changes again, in a new run. Also allow a resume after START_BEYOND_WAL."`
 
 	Recopy bool `help:"Start at a new replication slot and copy all tables again, after the source has lost the slot or changes."`
 }

@@ -32,19 +32,16 @@ func (c *comparison) compareMembership() {
 	}
 }
 
-// canRestructure reports whether a barrier can rename and drop the changefeed's replicas.
-func (c *comparison) canRestructure() bool {
-	return c.source.Pgoutput && feeduri.AnnouncesTables(c.task.GetSource())
-}
-
 // checkKnown checks one of the changefeed's tables. t is its counterpart at the source, or nil.
+//
+// A table that is missing or has another name is only reported. The source may have been restored to a time before the table's creation,
+// and may have given its oid to another table since. The replica is then the only copy.
 func (c *comparison) checkKnown(k *weirv1.KnownTable, t *catalog.Table) {
 	name, id := refOf(k.GetTable()), fsm.SourceID(k.GetSourceId())
 	d := &weirv1.CatalogDifference{
 		Action: weirv1.CatalogAction_CATALOG_ACTION_REPORT, TableId: k.GetId(), Table: k.GetTable(), Reason: inspection.ReasonUnknownTable,
 		Detail: "the source no longer has the table, and its replica still has its rows", Command: c.command("drop", name),
-		NextStep: "Drop the table from the changefeed with the command below, and then drop its replica. " +
-			"If it has another name now, add it under that name.",
+		NextStep: "Drop the table from the changefeed with the command below, which keeps its replica. Drop that too if you do not need its rows.",
 	}
 	switch {
 	case t != nil && !c.isBound(k) && c.byID():
@@ -54,11 +51,12 @@ func (c *comparison) checkKnown(k *weirv1.KnownTable, t *catalog.Table) {
 		return
 	case t != nil:
 		d.Detail = "the table is named " + t.Name.String() + " at the source, and the change was not logged"
+		d.NextStep += " Then add the table under its new name: " + c.command("add", t.Name)
 	case !c.isBound(k) && !c.replicaOf(name).Exists, !c.isBound(k) && !c.replicaOf(name).Written:
 		return // the table was added before its creation, and its dispatcher reports that
 	}
-	if c.isBound(k) && c.canRestructure() {
-		d.Action = weirv1.CatalogAction_CATALOG_ACTION_DISPLACE
+	if c.source.ByName[name] != nil {
+		d.NextStep += " Another table has the name now, and replaces those rows when it joins the changefeed."
 	}
 	c.add(d, id)
 }
@@ -187,7 +185,7 @@ type Missed struct {
 }
 
 // FindMissed compares only the first two lists, for a changefeed that is stopped. A table that is bound under another name is
-// not missed, because a later reconciliation renames it. followed has the new names of the renamed tables that are not bound.
+// not missed, because a later reconciliation reports it. followed has the new names of the renamed tables that are not bound.
 func FindMissed(ctx context.Context, task *weirv1.Task, databases Databases, followed map[fsm.TableRef]bool) (*Missed, error) {
 	c, err := read(ctx, task, databases, false)
 	if err != nil {

@@ -186,7 +186,7 @@ func (t *tableCheck) compareDefinition(ctx context.Context) error {
 	switch {
 	case t.differs || t.table.Name != t.name:
 		t.unfinished = true
-	case awaitsBarrier && definition != nil && t.canRestructure():
+	case awaitsBarrier && definition != nil && t.source.Pgoutput && feeduri.AnnouncesTables(t.task.GetSource()):
 		t.difference(repair, t.replica.GapReason, "it waits for a schema change that was not logged")
 	case t.replica.Incomplete || definition == nil || !t.replica.Claimed: // its dispatcher reports that
 	case !t.replica.Exists && t.replica.Written:
