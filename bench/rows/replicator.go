@@ -141,7 +141,7 @@ func feedName(n int) string { return fmt.Sprintf("feed%d", n) }
 
 func (w *weir) start(ctx context.Context) error {
 	for feed := range w.changefeeds {
-		// The option rules out a fallback to wal2json.
+		// The option keeps releases up to 0.6.0 from falling back to wal2json.
 		args := []string{"changefeed", "create", feedName(feed), "--source", w.from.URL() + "&plugin=pgoutput", "--sink", w.to.URL()}
 		for n := feed; n < w.from.tables; n += w.changefeeds {
 			args = append(args, "--table", tableName(n)+w.split)

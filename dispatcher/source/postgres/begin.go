@@ -38,8 +38,7 @@ func (a Anchor) WithoutRows() fsm.Position { return changelog.RowsAt(a.Start.TS)
 // Begin creates a changefeed's anchor slot, or reuses an existing one, and checks the prerequisites for streaming. Creating
 // the slot waits for the server's open transactions.
 //
-// A new slot uses wal2json, which turns NaN and infinite numbers into NULL. With a built-in sink, prefer
-// [CreateTrackedSlot].
+// A new slot uses wal2json. With a built-in sink, prefer [CreateTrackedSlot].
 func Begin(ctx context.Context, uri, cluster, changefeed string) (Anchor, error) {
 	return CreateSlot(ctx, uri, SlotName(cluster, changefeed), nil)
 }
@@ -53,7 +52,7 @@ func CreateSlot(ctx context.Context, uri, name string, confirm Confirm) (Anchor,
 }
 
 // CreateTrackedSlot is [CreateSlot] for a sink that is a [dispatcher.CopyTracker]. A new slot uses pgoutput, unless the URI
-// or the user's privileges rule that out.
+// has plugin=wal2json.
 func CreateTrackedSlot(ctx context.Context, uri, name string, setup Setup, confirm Confirm) (Anchor, error) {
 	return createSlot(ctx, uri, name, &setup, confirm)
 }
@@ -106,24 +105,18 @@ func (l *location) establish(ctx context.Context, conn *pgconn.PgConn, name stri
 	return ensureAnchor(ctx, conn, name, plugin)
 }
 
-// choosePlugin returns the plug-in for a new anchor. It prefers pgoutput, and creates the publication for it. If the server
-// rejects that for lack of a prerequisite or a privilege, choosePlugin drops the publication and falls back to wal2json,
-// unless the URI or the setup requires pgoutput. Any other error may be transient, so it causes no fallback.
+// choosePlugin returns the plug-in for a new anchor, and creates the publication for pgoutput. It leaves none behind if
+// that fails.
 func (l *location) choosePlugin(ctx context.Context, conn *pgconn.PgConn, name string, setup *Setup) (string, error) {
-	required := l.needsPgoutput() || (setup != nil && setup.Existing == schema.CopyReplace)
-	var obstacle error = &dispatcher.StopError{Reason: ReasonNeedsPgoutput, Text: "these options need pgoutput and a built-in sink"}
 	if setup != nil && l.plugin != wal2json {
-		obstacle = l.setUpPublication(ctx, conn, name, setup.Tables)
-		if obstacle == nil {
-			return pgoutput, nil
+		err := l.setUpPublication(ctx, conn, name, setup.Tables)
+		if err != nil {
+			return "", errors.Join(err, dropPublication(ctx, conn, name))
 		}
-		_, rejected := errors.AsType[*dispatcher.StopError](obstacle)
-		if err := dropPublication(ctx, conn, name); err != nil || (!rejected && !hasCode(obstacle, codeNoPrivilege)) {
-			return "", errors.Join(obstacle, err)
-		}
+		return pgoutput, nil
 	}
-	if required {
-		return "", obstacle
+	if l.needsPgoutput() || (setup != nil && setup.Existing == schema.CopyReplace) {
+		return "", &dispatcher.StopError{Reason: ReasonNeedsPgoutput, Text: "these options need pgoutput and a built-in sink"}
 	}
 	return wal2json, l.checkWal2jsonEncoding(conn)
 }

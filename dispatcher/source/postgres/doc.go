@@ -6,7 +6,7 @@
 //
 // The URI is postgres://USER@HOST:PORT/DATABASE, with libpq's options and:
 //
-//	plugin=pgoutput|wal2json  for a new changefeed; by default pgoutput if possible
+//	plugin=pgoutput|wal2json  for a new changefeed; by default pgoutput, if the sink tracks copies
 //	ddl=true|recopy|false     schema changes come from the event triggers, cause a new copy, or are left to the user
 //	new_tables=add|ignore     whether created tables join the changefeed
 //	exclude=PATTERN           tables that do not join; repeatable
@@ -42,7 +42,7 @@
 //  6. inspect.go: the periodic check of the anchor, the publication and the event triggers.
 //  7. failover.go: when a changefeed may follow a promoted standby. standbys.go waits for standbys, so that it may.
 //     restore.go notices a server that has gone back in time.
-//  8. reader.go and copy.go: the reader and the copy for wal2json, the fallback if pgoutput cannot be used.
+//  8. reader.go and copy.go: the reader and the copy for wal2json.
 //
 // All queries outside the streams share the few connections of pool.go.
 package postgres

@@ -18,8 +18,8 @@ type Needs struct {
 	Slot   string
 	Exists bool
 	Tables []dispatcher.TableName
-	// Copies is set if the tables begin with a copy, and Replaces if that copy deletes the rows at the sink.
-	Copies, Replaces bool
+	// Copies is set if the tables begin with a copy.
+	Copies bool
 	// Pgoutput is set if the sink can work with pgoutput.
 	Pgoutput bool
 	// Streams is the number of agents that may read the changefeed at once.
@@ -86,14 +86,10 @@ type checker struct {
 	conn  *pgconn.PgConn
 	needs *Needs
 	facts serverFacts
-	// plugin is what the changefeed reads. It is empty if its anchor has yet to be created.
+	// plugin is what the changefeed reads, or will read once its anchor has been created.
 	plugin string
 	anchor Slot
-	// obstacles are the problems of tables that would make a new changefeed fall back from pgoutput to wal2json.
-	obstacles []preflight.Problem
-	found     Findings
-	// indexKeys are the problems that tables would have with wal2json, because their key is a unique index.
-	indexKeys []preflight.Problem
+	found  Findings
 }
 
 // serverFacts are the server's settings and the privileges of the source's user.
@@ -135,16 +131,20 @@ func (c *checker) readFacts(ctx context.Context) error {
 		unboundedRetention: row.at(5) == "t", createsInDatabase: row.at(6) == "t", publishesForOthers: installed.hasFunctions,
 		exposedTo: row.at(7), fsync: row.at(8) == "t",
 	}
+	c.plugin = pgoutput
+	if !c.needs.Pgoutput || c.loc.plugin == wal2json {
+		c.plugin = wal2json
+	}
 	if c.facts.standby { // findSlot needs pg_current_wal_insert_lsn, which fails on a standby
 		return nil
 	}
 	c.anchor, _, err = findSlot(ctx, c.conn, c.needs.Slot)
-	if err != nil {
+	if err != nil || c.anchor.Name == "" {
 		return err
 	}
 	from, err := pgoutputFrom(ctx, c.conn, &c.anchor)
 	c.plugin = c.anchor.plugin
-	if c.plugin != "" && from != never {
+	if from != never {
 		c.plugin = pgoutput
 	}
 	return err
@@ -170,7 +170,7 @@ func (c *checker) checkSettings(ctx context.Context) error {
 	switch {
 	case c.facts.standby:
 		c.report(dispatcher.ReasonSource, "the server at "+c.loc.Hosts+" is a standby", "use the host and port of its primary")
-	case c.facts.readOnly && c.plugin != wal2json && c.loc.plugin != wal2json && c.needs.Pgoutput:
+	case c.facts.readOnly && c.plugin == pgoutput:
 		c.report(dispatcher.ReasonSource,
 			fmt.Sprintf("user %s has default_transaction_read_only in %s, so it cannot maintain the changefeed's publication",
 				c.facts.user, c.loc.describe()),

@@ -26,8 +26,7 @@ const accessQuery = `SELECT nspname, relname, has_schema_privilege(n.oid, 'USAGE
 	FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE relkind = 'r' AND relpersistence = 'p' AND c.oid >= 16384
 	ORDER BY 1, 2`
 
-// checkTables checks the user's privileges on the requested tables that exist. A problem that concerns only pgoutput is an
-// error if the changefeed already reads pgoutput. If the plug-in has yet to be chosen, it goes to c.obstacles instead.
+// checkTables checks the user's privileges on the requested tables that exist, and what the plug-in needs of them.
 func (c *checker) checkTables(ctx context.Context) error {
 	if len(c.needs.Tables) == 0 {
 		return nil
@@ -52,40 +51,29 @@ func (c *checker) checkTables(ctx context.Context) error {
 		if c.needs.Copies {
 			c.checkCopyAccess(&t)
 		}
-		if err := c.checkIndexKey(ctx, &t); err != nil {
-			return err
+		check := c.checkPublishable
+		if c.plugin != pgoutput {
+			check = c.checkIndexKey
 		}
-		unpublishable, err := c.checkPublishable(ctx, &t)
+		problems, err := check(ctx, &t)
 		if err != nil {
 			return err
 		}
-		switch c.plugin {
-		case pgoutput:
-			c.found.Tables = append(c.found.Tables, unpublishable...)
-		case "":
-			c.obstacles = append(c.obstacles, unpublishable...)
-		}
+		c.found.Tables = append(c.found.Tables, problems...)
 	}
 	return nil
 }
 
-// checkIndexKey reports a key that wal2json cannot use. If the plug-in has yet to be chosen, the problem goes to c.indexKeys.
-func (c *checker) checkIndexKey(ctx context.Context, t *tablePrivileges) error {
-	if !t.hasIdentityIndex || c.plugin == pgoutput {
-		return nil
+// checkIndexKey returns the problem of a key that wal2json cannot use.
+func (c *checker) checkIndexKey(ctx context.Context, t *tablePrivileges) ([]preflight.Problem, error) {
+	if !t.hasIdentityIndex {
+		return nil, nil
 	}
 	definition, err := readTable(ctx, c.conn, t.name.Ref())
-	if err != nil || definition == nil {
-		return err
+	if err != nil || definition == nil || definition.checkWal2jsonKey() == nil {
+		return nil, err
 	}
-	problems := &c.found.Tables
-	if c.plugin == "" {
-		problems = &c.indexKeys
-	}
-	if p := definition.checkWal2jsonKey(); p != nil {
-		*problems = append(*problems, preflight.FromStop(p.Stop()).Of(t.name))
-	}
-	return nil
+	return []preflight.Problem{preflight.FromStop(definition.checkWal2jsonKey().Stop()).Of(t.name)}, nil
 }
 
 func (t *tablePrivileges) copyable() bool { return t.schemaUsage && t.selectColumn }

@@ -61,7 +61,7 @@ func TestCopiedValuesAreThoseOfTheLog(t *testing.T) {
 	s.exec(`INSERT INTO t VALUES (1, -9223372036854775808, 6.00, 123456789012345678901234567890.1234567890, 0.1, 1e-300, true, '\x00ff00', E'a"\\ \n é😀', 'v', 'c',
 		'2026-12-01 13:10:18.349895+05:30', '1999-12-31 23:59:59.5', '0044-03-15 BC', '24:00', '1 year 2 mons -3 days 04:05:06.7', '{"a" : 1.0 }', '{"b": [1, null]}',
 		'a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11', '{1,NULL,3}', '{"a b",NULL,"c,d"}', 'Not so', '(1,"x y")', 99, '192.168.0.0/24', B'101', '[1,5)', '(1.5,2)', 'x', 4000000000, 12.34, 'q')`,
-		"INSERT INTO t (b, a, n, f, d) VALUES (2, 0, 'NaN', 'Infinity', '-Infinity')")
+		"INSERT INTO t (b, a, n, u, f, d) VALUES (2, 0, 'NaN', 1, 'Infinity', '-Infinity')")
 	fromLog := s.open(s.spec("t", fsm.Position{TS: start.TS, Stage: fsm.StageRows}))
 	fromLog.until("upsert 2,0")
 	copied := s.open(s.spec("t", start))
@@ -76,6 +76,23 @@ func TestCopiedValuesAreThoseOfTheLog(t *testing.T) {
 	}
 	require.Equal(t, logged, copied.seen[0].Changes)
 	require.Len(t, logged[0].Columns, 34)
+}
+
+func TestWal2jsonNeverTurnsANumberIntoNull(t *testing.T) {
+	s := newServer(t)
+	s.exec("CREATE TABLE t (id float8 PRIMARY KEY, n numeric(12,2), f real, i int); ALTER TABLE t REPLICA IDENTITY FULL",
+		"CREATE TABLE other (id int PRIMARY KEY, a numeric, b numeric)")
+	start := fsm.At(s.begin().TS)
+	s.exec("INSERT INTO other VALUES (1, NULL, 'NaN')", "INSERT INTO t VALUES (1, NULL, 2), ('-Infinity', 'NaN', 'Infinity')",
+		"UPDATE t SET f = 'NaN', n = 3 WHERE id < 0", "DELETE FROM t WHERE id < 0")
+	r := s.open(s.spec("t", start))
+	r.until("delete")
+	require.Equal(t, []string{
+		"upsert 1,null,2,null", "upsert -Infinity,NaN,Infinity,null", "upsert -Infinity,3.00,NaN,null", "delete -Infinity",
+	}, r.lines())
+	stop := stopOf(t, s.open(s.spec("other", start)).failure())
+	require.Equal(t, ReasonTable, stop.Reason)
+	require.Contains(t, stop.Text, "NaN")
 }
 
 func TestSpansSplitTheRowsAmongThem(t *testing.T) {

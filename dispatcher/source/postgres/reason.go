@@ -74,8 +74,6 @@ const (
 	ReasonSlotInUse = "SLOT_IN_USE"
 	// ReasonNoPrimaryKey: a table has no primary key.
 	ReasonNoPrimaryKey = changelog.ReasonNoPrimaryKey
-	// ReasonWal2jsonFallback: a warning that a new changefeed cannot read pgoutput.
-	ReasonWal2jsonFallback = "WAL2JSON_FALLBACK"
 	// reasonSuperuser: a warning that other roles could run code as the source's user, who is a superuser.
 	reasonSuperuser = "SOURCE_SUPERUSER"
 	// reasonUnboundedRetention: a warning that the server does not limit the WAL that a slot retains.

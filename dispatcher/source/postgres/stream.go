@@ -158,7 +158,11 @@ func (u *upstream) startStreamOn(ctx context.Context, conn *pgconn.PgConn) (*str
 		return nil, err
 	}
 	floor := temp.lsn
-	if u.plugin == pgoutput {
+	if u.plugin == wal2json {
+		if _, err := querySimple(ctx, conn, "SET client_min_messages = debug1"); err != nil { // see changelog.SpecialValue
+			return nil, err
+		}
+	} else {
 		if err := allowRawText(ctx, conn); err != nil {
 			return nil, err
 		}

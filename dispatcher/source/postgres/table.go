@@ -218,7 +218,7 @@ func (t *table) checkPublished() *changelog.Problem {
 		switch c := &t.Columns[i]; {
 		case c.Generated != "" && t.inKey(c):
 			return t.reject(advice.Sayf("has the generated column %s in its primary key, which pgoutput may omit", c.Name).
-				Next("choose another key, or add plugin=wal2json to the source URI"))
+				Next("choose another key, or leave the table out"))
 		case c.Generated == "v" && t.Identity == "f":
 			return t.reject(advice.Sayf("has REPLICA IDENTITY FULL and the virtual column %s, so publishing it would block its updates", c.Name).
 				Next("run ALTER TABLE %s REPLICA IDENTITY DEFAULT", quoteTable(t.ref())))

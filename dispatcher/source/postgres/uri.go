@@ -24,7 +24,7 @@ type location struct {
 	address.Database
 	uri    string
 	ddl    ddlMode
-	plugin string // required for a new changefeed; empty if either will do
+	plugin string // for a new changefeed; empty unless the URI names one
 	scope  scope
 
 	// config is that of the first host, or of the one to which a connection is being made.

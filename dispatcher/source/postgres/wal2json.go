@@ -22,6 +22,7 @@ type wal2jsonDecoder struct {
 	sequence changelog.Sequence
 	xid      uint32 // of the open transaction
 	queries  changelog.QueryMemory
+	special  []string // see [changelog.Line], for the next line
 }
 
 // options returns those that package changelog requires.
@@ -38,6 +39,9 @@ func (d *wal2jsonDecoder) inTransaction() bool {
 }
 
 func (d *wal2jsonDecoder) notice(warning *pgproto3.NoticeResponse) (bufferedLine, bool, error) {
+	if value, ok := changelog.SpecialValue(warning.Message); ok {
+		d.special = append(d.special, value)
+	}
 	l := changelog.Omitted(warning.Message)
 	needed := d.inTransaction() && l != nil
 	return bufferedLine{line: l, open: d.sequence.Open, size: lineOverhead}, needed, nil
@@ -77,6 +81,7 @@ func (d *wal2jsonDecoder) decode(ctx context.Context, lsn uint64, data []byte) (
 		}
 		d.xid = uint32(xid)
 	}
+	l.Special, d.special = d.special, nil
 	d.queries.Complete(l)
 	return bufferedLine{
 		line: l, open: d.sequence.Open, begin: l.Action == "B", commit: l.Action == "C", size: uint64(len(data)) + lineOverhead,

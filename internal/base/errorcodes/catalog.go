@@ -220,7 +220,7 @@ var catalog = []section{
 			"Too few slots or WAL senders are free for the changefeeds and a base backup.",
 			"Run `weir source slots URI --leaked`, or raise the limit.",
 		},
-		{"TABLE_NOT_REPLICABLE", "The WAL omits changes of the table.", "Run the `ALTER TABLE` in the message, or `weir table drop`."},
+		{"TABLE_NOT_REPLICABLE", "The WAL or the plug-in omits changes of the table.", "Follow the remedy in the message, or run `weir table drop`."},
 		{
 			"SOURCE_ENCODING ROW_TOO_LARGE",
 			"A value is not UTF-8, a key changes in the conversion to UTF-8, or a row exceeds 512 MiB as text.",
@@ -228,11 +228,6 @@ var catalog = []section{
 		},
 		{"COPY_NEEDED COPY_DEFERRED", "The table is about to be copied again.", "Wait."},
 		{"NEEDS_PGOUTPUT", "The changefeed reads wal2json.", "[Migrate it](replication/wal2json.md#migrate-to-pgoutput)."},
-		{
-			"WAL2JSON_FALLBACK",
-			"A warning: the new changefeed cannot read pgoutput, so it [loses `NaN`, among other limits](replication/wal2json.md#a-postgresql-source).",
-			"Remove the named cause, and migrate the changefeed.",
-		},
 		{
 			"SOURCE_SUPERUSER",
 			"A warning: the owners of tables could run code as the source's user, who is a superuser.",

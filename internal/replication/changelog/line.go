@@ -32,6 +32,9 @@ type Line struct {
 	Prefix        string          `json:"prefix"`
 	Content       string          `json:"content"`
 
+	// Special has the values that the plug-in has written as null in this line; see special.go.
+	Special []string `json:"-"`
+
 	query string // see [QueryMemory]
 }
 
@@ -160,18 +163,9 @@ func decodeValue(declared string, raw json.RawMessage) (dispatcher.Value, error)
 	}
 }
 
-// PrintedValue converts a value in PostgreSQL's text format to the value that the log would carry. Like wal2json, it turns
-// NaN and infinities into null.
+// PrintedValue converts a value in PostgreSQL's text format to the value that the log would carry.
 func PrintedValue(declared, text string) (dispatcher.Value, error) {
-	class := keycode.ClassOf(declared)
-	switch class {
-	case keycode.ClassDecimal, keycode.ClassFloat:
-		if text == "NaN" || strings.HasSuffix(text, "Infinity") {
-			return dispatcher.Value{Kind: dispatcher.KindNull}, nil
-		}
-	case keycode.ClassBool, keycode.ClassInteger, keycode.ClassText, keycode.ClassBytes:
-	}
-	return stringValue(class, text)
+	return stringValue(keycode.ClassOf(declared), text)
 }
 
 func stringValue(class keycode.Class, text string) (dispatcher.Value, error) {

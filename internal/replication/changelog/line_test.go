@@ -60,8 +60,8 @@ func TestPrintedValuesAreThoseOfTheLog(t *testing.T) {
 	}{
 		{"bigint", "-7", dispatcher.Value{Kind: dispatcher.KindNumber, Text: "-7"}},
 		{"numeric(12,2)", "6.00", dispatcher.Value{Kind: dispatcher.KindNumber, Text: "6.00"}},
-		{"numeric", "NaN", dispatcher.Value{Kind: dispatcher.KindNull}},
-		{"double precision", "-Infinity", dispatcher.Value{Kind: dispatcher.KindNull}},
+		{"numeric", "NaN", dispatcher.Value{Kind: dispatcher.KindNumber, Text: "NaN"}},
+		{"double precision", "-Infinity", dispatcher.Value{Kind: dispatcher.KindNumber, Text: "-Infinity"}},
 		{"text", "NaN", dispatcher.Value{Kind: dispatcher.KindText, Text: "NaN"}},
 		{"boolean", "t", dispatcher.Value{Kind: dispatcher.KindBool, Text: "true"}},
 		{"bytea", `\xcafe00`, dispatcher.Value{Kind: dispatcher.KindBytes, Text: "\xca\xfe\x00"}},

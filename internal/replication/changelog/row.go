@@ -41,6 +41,9 @@ func DecodeRow(l *Line) (Row, *Problem) {
 	if err != nil {
 		return Row{}, &Problem{Reason: ReasonMalformed, Text: fmt.Sprintf("identity: %s", err.Error())}
 	}
+	if p := l.restoreSpecial(columns, identity); p != nil {
+		return Row{}, p
+	}
 	r := Row{Columns: columns, identity: identity, fullIdentity: len(identity) > len(names) && len(identity) >= len(columns)}
 	if l.Action != "I" {
 		r.Old, p = makeKey(l, names, identity, nil)

@@ -7,7 +7,6 @@ import (
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/dispatcher/sink/sqlite"
 	"github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/fsm"
@@ -168,7 +167,7 @@ func (c *check) needs() *postgres.Needs {
 	task, facts := c.task, c.task.GetPreflight()
 	needs := &postgres.Needs{
 		Slot: task.GetSlot(), Exists: c.purpose != toCreate, Copies: copies(task) || c.purpose == toReview,
-		Replaces: copyMode(task) == schema.CopyReplace, Pgoutput: task.GetSink() != "",
+		Pgoutput: task.GetSink() != "",
 	}
 	if facts != nil {
 		needs.Slot = facts.GetSlot()

@@ -62,7 +62,7 @@ func (m *Manager) replaceSlot(ctx context.Context, feed fsm.Changefeed, slot str
 	if _, err := m.tasks.RunIf(ctx, dropTask(feed.Source, slot), unchanged); err != nil {
 		return nil, err
 	}
-	// The slot must not fall back to wal2json, whose copy would keep the rows that the source has lost.
+	// An agent of release 0.6.0 or earlier could fall back to wal2json, whose copy would keep the rows that the source has lost.
 	return m.tasks.RunIf(ctx, &weirv1.Task{
 		Kind: weirv1.TaskKind_TASK_KIND_CREATE_SLOT, Source: feeduri.RequirePgoutput(feed.Source), Slot: slot, Pgoutput: true,
 	}, unchanged)

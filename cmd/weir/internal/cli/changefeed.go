@@ -130,7 +130,7 @@ func (c *changefeedCreate) Run(x *call) error {
 		if err := x.sendSettings(ctx, req.GetHeader(), c.Name, c.settings(c.Name)); err != nil {
 			return err
 		}
-		warnings := x.warn(withFallback(slices.Concat(x.localWarnings, r.GetWarnings()), given.GetSource(), r.GetPlugin()))
+		warnings := x.warn(slices.Concat(x.localWarnings, r.GetWarnings()))
 		warnings = append(warnings, x.warnUnmatched(ctx, "", given.GetPlacement())...)
 		if len(c.Table) == 0 && !x.sent.decided() && !customSource(given.GetSource()) {
 			defer x.noteOffered(ctx, c.Name, given.GetSource())

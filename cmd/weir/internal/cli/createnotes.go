@@ -11,15 +11,12 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
-	"github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
 	"github.com/weir-project/weir/internal/base/shellword"
 	"github.com/weir-project/weir/internal/core/position"
-	"github.com/weir-project/weir/internal/replication/preflight"
 	"github.com/weir-project/weir/internal/replication/tablepattern"
-	"github.com/weir-project/weir/internal/replication/tasks"
 )
 
 const (
@@ -75,18 +72,6 @@ func (x *call) blockers(ctx context.Context, source string) ([]string, error) {
 	}
 	result, err := runLocally(ctx, &weirv1.Task{Kind: weirv1.TaskKind_TASK_KIND_LIST_BLOCKERS, Source: source})
 	return result.GetBlockers(), err
-}
-
-// withFallback adds a warning for a slot that reads wal2json although the user did not ask for that, unless the preflight check
-// has foreseen it.
-func withFallback(warnings []*weirv1.Problem, source, plugin string) []*weirv1.Problem {
-	foreseen := slices.ContainsFunc(warnings, func(p *weirv1.Problem) bool { return p.GetReason() == postgres.ReasonWal2jsonFallback })
-	if foreseen || plugin != "wal2json" || strings.Contains(source, "plugin=wal2json") {
-		return warnings
-	}
-	return append(warnings, tasks.EncodeProblems([]preflight.Problem{postgres.Wal2jsonFallback(
-		"the cluster is below feature level 3, or the source's user may not publish the tables",
-		"run weir cluster upgrade, and weir source install as an administrator")})...)
 }
 
 // noteNewTables says which tables will join a PostgreSQL changefeed later. It reads what the cluster has stored, because a cluster

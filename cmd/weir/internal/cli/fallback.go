@@ -37,7 +37,7 @@ func (x *call) planLocally(ctx context.Context, api *client.Client, m Mutation, 
 	runner.create, _ = proto.Clone(req).(*weirv1.CreateChangefeedRequest)
 	warnings, err := api.PlanLocally(ctx, req, client.LocalPlanning{Run: runner.run, Read: x.read(), CheckOnly: m.DryRun || x.sent.decided()})
 	if err == nil {
-		x.localWarnings = withFallback(warnings, runner.create.GetSource(), runner.plugin)
+		x.localWarnings = warnings
 		err = x.mutateWith(ctx, api, m, req, do)
 	}
 	if runner.mayHaveSlot && isRejected(err) {
@@ -55,14 +55,13 @@ type localRunner struct {
 
 	// These describe the slot of that changefeed, once the task that creates it has run.
 	mayHaveSlot bool
-	plugin      string
 }
 
 func (r *localRunner) run(ctx context.Context, task *weirv1.Task) (*weirv1.TaskResult, error) {
 	if task.GetKind() == weirv1.TaskKind_TASK_KIND_CREATE_SLOT {
 		explain := r.x.watchBlockers(ctx, r.create)
 		result, err := runLocally(ctx, task)
-		r.mayHaveSlot, r.plugin = true, result.GetPlugin()
+		r.mayHaveSlot = true
 		return result, explain(err)
 	}
 	result, err := runLocally(ctx, task)

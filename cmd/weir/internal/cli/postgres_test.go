@@ -211,15 +211,15 @@ func TestWal2jsonChangefeedIsMigrated(t *testing.T) {
 	r.expect("changefeed remove shop --clean", ExitOK, "metadata at the sink is deleted")
 }
 
-func TestCreateReportsItsFallbackToWal2json(t *testing.T) {
+func TestCreateDoesNotFallBackToWal2json(t *testing.T) {
 	r := newPostgresRig(t).withAgent()
 	_, err := r.db.Exec("DROP SCHEMA weir_source CASCADE; CREATE ROLE unprivileged LOGIN REPLICATION; GRANT SELECT ON a TO unprivileged")
 	require.NoError(t, err)
 	source := "postgres://unprivileged" + r.source[strings.IndexByte(r.source, '@'):]
 	create := "changefeed create shop --table a --source " + source + "&ddl=false --sink " + r.sink
-	r.expect(create+" --existing-rows replace", ExitUsage, "NEEDS_PGOUTPUT")
+	r.expect(create, ExitUsage, `SOURCE_ACCESS_DENIED.*user unprivileged may not create a publication.*GRANT CREATE ON DATABASE "test_`)
 	r.requireUntouched()
-	r.expect(create, ExitOK, `WAL2JSON_FALLBACK.*user unprivileged may not create a publication.*NaN.*GRANT CREATE ON DATABASE "test_`)
+	r.must(strings.Replace(create, "&ddl=false", "&ddl=false&plugin=wal2json", 1))
 }
 
 func TestBlockedCreateNamesTheBackend(t *testing.T) {
