@@ -208,6 +208,10 @@ func explainRejection(bw *barrierWait) advice.Message {
 		return advice.Sayf("%v: the barrier at %v differs from the one that other dispatchers report", bw.rejection, bw.key.At).
 			Next("use the same build and the same source log on every node")
 	}
-	return advice.Sayf("%v: the barrier at %v is invalid for the changefeed", bw.rejection, bw.key.At).
-		Next("check the sync point interval and the DDL event in the source")
+	if bw.key.At.Stage == fsm.StageSyncPoint {
+		return advice.Sayf("%v: the changefeed has no sync point at %v", bw.rejection, bw.key.At).Next("use the same build on every node")
+	}
+	return advice.Sayf("%v: the source has described the barrier at %v wrongly", bw.rejection, bw.key.At).
+		Next("correct the source: an event needs a position of the stage ddl, and an Event.Spec with an Influence that names, " +
+			"with their schemas, all tables that it changes, drops or renames")
 }

@@ -683,7 +683,7 @@ func TestEarlyReportsRetryQuicklyAndInvalidOnesSlowly(t *testing.T) {
 		{fsm.EarlierEventOpen, 15, 21, ""},
 		{fsm.BarrierUnwritten, 15, 21, ""},
 		{fsm.SpecMismatch, 2, 3, "SPEC_MISMATCH: the barrier at 30/ddl differs from the one that other dispatchers report"},
-		{fsm.Malformed, 2, 3, "MALFORMED: the barrier at 30/ddl is invalid for the changefeed"},
+		{fsm.Malformed, 2, 3, "MALFORMED: the source has described the barrier at 30/ddl wrongly"},
 		{fsm.ReportStale, 2, 3, ""},
 		{fsm.ReportInert, 1, 1, ""},
 	} {

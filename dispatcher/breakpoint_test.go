@@ -244,6 +244,7 @@ func (k breakpointSource) Open(ctx context.Context, spec SourceSpec) (Reader, er
 	r := &breakpointReader{s: k.s}
 	for _, t := range []Transaction{tx(10, 1), tx(20, 1)} {
 		if spec.Start.Less(t.Position) {
+			t.Changes = movedInto(spec.Span, t.Changes)
 			r.left = append(r.left, t)
 		}
 	}

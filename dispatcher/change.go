@@ -97,7 +97,8 @@ type Change struct {
 	Op Op
 	// Table is the name at the source when the change was made.
 	Table TableName
-	// Key is the order-preserving encoding of the primary key. It determines which span owns the row.
+	// Key is the order-preserving encoding of the primary key, from package keycode. It determines which span owns the row,
+	// and only that span's writer receives the change.
 	Key string
 	// PK holds the primary key columns, in key order, that identify the row downstream.
 	PK []Column
@@ -190,6 +191,6 @@ type Event struct {
 	Statement string
 	// Change is the parsed statement. It is never [schema.KindNothing].
 	Change schema.Change
-	// Spec describes the event's barrier to the state machine.
+	// Spec describes the event's barrier to the state machine, and selects the dispatchers that wait at it.
 	Spec fsm.BarrierSpec
 }

@@ -26,7 +26,7 @@ func copied(keys ...string) Transaction {
 func (w *world) keys() (keys []string) {
 	for _, e := range w.writes() {
 		for _, c := range e.changes {
-			keys = append(keys, c.Key)
+			keys = append(keys, c.Key[len(c.Key)-1:]) // without the prefix of movedInto
 		}
 	}
 	return keys

@@ -22,6 +22,7 @@
 //
 //   - An incarnation of a node starts a (dispatcher, epoch) pair at most once.
 //   - allow succeeds only if the lease is valid according to a clock reading that it takes itself.
+//   - A writer receives no change whose key is outside its span, whatever the source delivers.
 //   - A dispatcher is reported as stopped only after its sink has returned and no write can start.
 //   - A dispatcher blocks at every sync point, and at every schema change that affects it. These are its barriers. It writes no
 //     row and reports no position beyond a barrier until the leader has acknowledged that the dispatcher has written or passed

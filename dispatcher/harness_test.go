@@ -364,6 +364,8 @@ type world struct {
 	starts  []fsm.Position // where the source was opened
 	written []fsm.Position // SourceSpec.Written of each open
 	records map[DDLKey]bool
+	// ignoresSpan makes the source deliver txs as they are. Otherwise each span gets the rows under keys of its own.
+	ignoresSpan bool
 }
 
 func newWorld(txs ...Transaction) *world {
@@ -574,13 +576,23 @@ func (s fakeSource) Open(ctx context.Context, spec SourceSpec) (Reader, error) {
 	var left []Transaction
 	for _, tx := range s.w.txs {
 		if tx.missingAt(spec.Start) {
-			if spec.Trigger {
-				tx.Changes = nil
+			if !s.w.ignoresSpan {
+				tx.Changes = movedInto(spec.Span, tx.Changes)
 			}
 			left = append(left, tx)
 		}
 	}
 	return &fakeReader{w: s.w, left: left}, nil
+}
+
+func movedInto(span fsm.Span, changes []Change) []Change {
+	changes = slices.Clone(changes)
+	for i := range changes {
+		if !span.Contains(changes[i].Key) {
+			changes[i].Key = span.Start + "\x00" + changes[i].Key
+		}
+	}
+	return changes
 }
 
 type fakeReader struct {

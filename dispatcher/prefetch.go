@@ -26,16 +26,16 @@ type prefetcher struct {
 // startPrefetcher delivers replay, then reads until ctx is done or the reader fails. An error is the last result. Positions
 // received from released are passed to the reader if it is a Releaser.
 func startPrefetcher(
-	ctx context.Context, replay []Transaction, reader Reader, queue *readQueue, released <-chan fsm.Position, log hclog.Logger,
+	ctx context.Context, work *fsm.Work, replay []Transaction, reader Reader, queue *readQueue, released <-chan fsm.Position, log hclog.Logger,
 ) *prefetcher {
 	ctx, cancel := context.WithCancel(ctx)
 	f := &prefetcher{queue: queue, cancel: cancel, reader: reader, watermarks: make(chan fsm.Position, 1)}
-	f.done.Go(func() { f.read(ctx, replay) })
+	f.done.Go(func() { f.read(ctx, work, replay) })
 	f.done.Go(func() { f.release(ctx, released, log) })
 	return f
 }
 
-func (f *prefetcher) read(ctx context.Context, replay []Transaction) {
+func (f *prefetcher) read(ctx context.Context, work *fsm.Work, replay []Transaction) {
 	for _, tx := range replay {
 		if !f.queue.put(ctx, readResult{tx: tx}) {
 			return
@@ -43,6 +43,9 @@ func (f *prefetcher) read(ctx context.Context, replay []Transaction) {
 	}
 	for {
 		tx, err := f.reader.Next(ctx)
+		if err == nil {
+			err = confine(&tx, work)
+		}
 		if !f.queue.put(ctx, readResult{tx: tx, err: err}) || err != nil {
 			return
 		}

@@ -16,13 +16,15 @@ type SourceSpec struct {
 	// Cluster and Changefeed identify the consumer, for sources with per-changefeed state such as a replication slot.
 	Cluster, Changefeed string
 	// Table is the table's name at the source, Span its key range. Its reader delivers the rows of the span, and the
-	// schema changes that concern the table, under its old or its new name.
+	// schema changes that concern the table, under its old or its new name. The runtime discards changes whose
+	// [Change.Key] is outside the span, and passes over events whose [Event.Spec] does not concern the table.
 	Table TableName
 	Span  fsm.Span
 	// SourceID is the table's id at the source, or zero if the cluster does not know it. The reader must read no other table, even if
 	// that has the name.
 	SourceID fsm.SourceID
-	// Trigger requests the schema changes of all tables, and no rows. Table and Span are then unused.
+	// Trigger requests the schema changes of all tables, and no rows. Table and Span are then unused. The trigger passes over
+	// the events in which it takes no part; see [fsm.BarrierSpec.TriggerTakesPart].
 	Trigger bool
 	// Start is the exclusive start position. Any position is valid, including one between the rows and the schema change of
 	// one ts.

@@ -56,7 +56,7 @@ func (s *sourceConn) open(timed, soft context.Context) *exitStatus {
 	s.placement.MarkProgress()
 	s.copy.staging.due = len(s.copy.gaps) == 0
 	queue := newReadQueue(s.node.cfg.Limits.BatchRows, &s.node.readAhead)
-	s.batch.prefetch = startPrefetcher(soft, replay, reader, queue, s.released, s.log)
+	s.batch.prefetch = startPrefetcher(soft, work, replay, reader, queue, s.released, s.log)
 	s.batch.prefetch.unclaimed = history.Unclaimed
 	return nil
 }

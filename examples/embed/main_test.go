@@ -15,7 +15,7 @@ func yes() error { return nil }
 
 func row(ts uint64) dispatcher.Batch {
 	return dispatcher.Batch{Resume: fsm.Position{TS: ts, Stage: fsm.StageRows}, Changes: []dispatcher.Change{
-		{Op: dispatcher.OpUpsert, Key: "k", Columns: []dispatcher.Column{{Name: "at", Value: dispatcher.Value{Text: "v"}}}},
+		{Op: dispatcher.OpUpsert, Key: "k", PK: []dispatcher.Column{number("id", 1)}, Columns: []dispatcher.Column{number("id", 1), number("at", ts)}},
 	}}
 }
 

@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/keycode"
 	"github.com/weir-project/weir/fsm"
 )
 
@@ -41,9 +42,10 @@ type line struct {
 	Of  string
 }
 
-// origin names the rows that the writer replicates. Several writers can share the file, each at its own position.
+// origin names the rows that the writer replicates. Several writers can share the file, each at its own position. A rewind begins
+// a new run, which must not resume where the old one was.
 func (w *lineWriter) origin() string {
-	return fmt.Sprintf("%s %s %x-%x", w.spec.Changefeed, w.spec.Table, w.spec.Span.Start, w.spec.Span.End)
+	return fmt.Sprintf("%s/%d %s %x-%x", w.spec.Changefeed, w.spec.Run, w.spec.Table, w.spec.Span.Start, w.spec.Span.End)
 }
 
 // Claim has no token to store. It only recovers the resume position from the lines that earlier owners of the same span
@@ -72,7 +74,8 @@ func (w *lineWriter) Claim(_ context.Context, _ dispatcher.Token, start fsm.Posi
 func (w *lineWriter) Write(_ context.Context, b dispatcher.Batch, allow func() error) error {
 	var out bytes.Buffer
 	for _, c := range b.Changes {
-		if err := json.NewEncoder(&out).Encode(line{TS: b.Resume.TS, Key: c.Key, By: w.spec.Session, Of: w.origin()}); err != nil {
+		written := line{TS: b.Resume.TS, Key: keycode.Describe(c.Key), By: w.spec.Session, Of: w.origin()}
+		if err := json.NewEncoder(&out).Encode(written); err != nil {
 			return err
 		}
 	}
@@ -116,6 +119,7 @@ type cellWriter struct {
 type cellTable struct {
 	Token  dispatcher.Token
 	Holder string
+	Run    uint64
 	Resume fsm.Position
 	Cells  map[string]string
 }
@@ -162,6 +166,9 @@ func (w *cellWriter) Claim(_ context.Context, token dispatcher.Token, start fsm.
 			return w.fenced(t)
 		}
 		t.Token, t.Holder = token, w.spec.Session
+		if t.Run != w.spec.Run { // the changefeed has been rewound
+			t.Run, t.Resume = w.spec.Run, start
+		}
 		start = start.Max(t.Resume)
 		return nil
 	})
@@ -175,7 +182,11 @@ func (w *cellWriter) Write(_ context.Context, b dispatcher.Batch, allow func() e
 			return w.fenced(t)
 		}
 		for _, c := range b.Changes {
-			t.Cells[c.Key] = c.Columns[0].Value.Text
+			if cell := c.PK[0].Value.Text; c.Op == dispatcher.OpDelete {
+				delete(t.Cells, cell)
+			} else {
+				t.Cells[cell] = c.Columns[len(c.Columns)-1].Value.Text
+			}
 		}
 		t.Resume = b.Resume
 		return nil

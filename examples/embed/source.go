@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/keycode"
 	"github.com/weir-project/weir/fsm"
 )
 
@@ -27,7 +28,8 @@ type reader struct {
 	next uint64
 }
 
-// Next waits for the next tick. The trigger receives only progress, because this source has no schema changes.
+// Next waits for the next tick. Its row goes to the span that has its key. The other spans receive only progress, and so does the
+// trigger, because this source has no schema changes.
 func (r *reader) Next(ctx context.Context) (dispatcher.Transaction, error) {
 	at := time.UnixMilli(int64(r.next) * tick.Milliseconds())
 	select {
@@ -36,14 +38,23 @@ func (r *reader) Next(ctx context.Context) (dispatcher.Transaction, error) {
 		return dispatcher.Transaction{}, context.Cause(ctx)
 	}
 	tx := dispatcher.Transaction{Position: fsm.Position{TS: r.next, Stage: fsm.StageRows}, CommitTimeMS: at.UnixMilli()}
-	if !r.spec.Trigger {
-		key := strconv.FormatUint(r.next%10, 10)
-		tx.Changes = []dispatcher.Change{{Op: dispatcher.OpUpsert, Table: r.spec.Table, Key: key, Columns: []dispatcher.Column{
-			{Name: "at", Value: dispatcher.Value{Kind: dispatcher.KindNumber, Text: strconv.FormatUint(r.next, 10)}},
-		}}}
+	id := number("id", r.next%10)
+	key, err := keycode.Encode([]dispatcher.Column{id})
+	if err != nil {
+		return dispatcher.Transaction{}, err
+	}
+	if !r.spec.Trigger && r.spec.Span.Contains(key) {
+		tx.Changes = []dispatcher.Change{{
+			Op: dispatcher.OpUpsert, Table: r.spec.Table, Key: key,
+			PK: []dispatcher.Column{id}, Columns: []dispatcher.Column{id, number("at", r.next)},
+		}}
 	}
 	r.next++
 	return tx, nil
+}
+
+func number(name string, n uint64) dispatcher.Column {
+	return dispatcher.Column{Name: name, Type: "bigint", Value: dispatcher.Value{Kind: dispatcher.KindNumber, Text: strconv.FormatUint(n, 10)}}
 }
 
 func (*reader) Close() error { return nil }

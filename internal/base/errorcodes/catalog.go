@@ -333,6 +333,11 @@ var catalog = []section{
 			"The sink checks no tokens although the changefeed says so, or its maximum write time does not fit in the lease.",
 			"Recreate the changefeed with the sink's actual properties.",
 		},
+		{
+			"KEY_UNKNOWN",
+			"A custom source has delivered rows of a split table without saying to which span they belong.",
+			"Set `Change.Key` with package `keycode`, or merge the table's dispatchers.",
+		},
 		{"CLOSING CLOSE_OVERDUE", "A sink is still closing, or hung until the agent exited.", "Check the sink, and restart the agent."},
 	}},
 	{"After a restore", "", []entry{

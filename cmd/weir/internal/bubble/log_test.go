@@ -132,7 +132,7 @@ func (r *reader) at(ts uint64) dispatcher.Transaction {
 	tx := dispatcher.Transaction{Position: fsm.Position{TS: ts, Stage: fsm.StageRows}}
 	if !r.spec.Trigger {
 		tx.Changes = []dispatcher.Change{{
-			Op: dispatcher.OpUpsert, Table: r.spec.Table, Key: r.spec.Span.Start,
+			Op: dispatcher.OpUpsert, Table: r.spec.Table, Key: r.spec.Span.Start + "\x00",
 			Columns: []dispatcher.Column{{Name: "ts", Value: dispatcher.Value{Kind: dispatcher.KindNumber, Text: strconv.FormatUint(ts, 10)}}},
 		}}
 	}
