@@ -20,7 +20,7 @@ import (
 // A request to copy a table again must reach all of the table's dispatchers at the same position. It is therefore written
 // to the source's WAL, as a message in the format of the event triggers, and readers turn it into a barrier like any schema
 // change. Readers ignore messages that Weir has not recorded (messages.go), so the request's transaction also records the
-// message's position: in weir_source.changes, or in the publication's comment if the event triggers are not installed.
+// message's position: in weir_source.changes, or in the publication's comment if the event triggers are missing or outdated.
 
 // requestCopy commits one transaction that has a request for each table, with the table's current definition. It can fail
 // with a lock conflict; see retryLocks.
@@ -57,7 +57,7 @@ func logRequests(ctx context.Context, conn *pgconn.PgConn, tables []dispatcher.T
 		}
 		positions = append(positions, lsn)
 	}
-	if !installed.hasFunctions {
+	if !installed.recordsMessages {
 		if err := noteRequests(ctx, conn, slot, positions); err != nil {
 			return err
 		}

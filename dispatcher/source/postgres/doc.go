@@ -11,6 +11,7 @@
 //	new_tables=add|ignore     whether created tables join the changefeed
 //	exclude=PATTERN           tables that do not join; repeatable
 //	timeline=N                accept this timeline after a switchover, if the sink stores no marks
+//	trust_until=N             accept the schema changes up to this position that cannot be checked
 //
 // # Terms
 //

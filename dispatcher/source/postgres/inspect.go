@@ -193,7 +193,8 @@ func (in *inspector) checkTriggers(ctx context.Context, plugin string) error {
 	return nil
 }
 
-// checkRelease warns if the event triggers are those of release 0.2.0 or 0.1.0. The changefeed keeps working with them.
+// checkRelease warns if the event triggers are those of release 0.2.0 or 0.1.0. The changefeed streams rows with them, and
+// stops at their first message.
 func (in *inspector) checkRelease(ctx context.Context) error {
 	installed, err := readInstallation(ctx, in.conn)
 	if err != nil {
@@ -205,8 +206,8 @@ func (in *inspector) checkRelease(ctx context.Context) error {
 	}
 	in.add(inspection.Finding{
 		Reason: ReasonInstallOutdated,
-		Detail: in.loc.describe() + " has the event triggers of an earlier release, which let any role forge a schema change " +
-			"and can make the application's DDL fail",
+		Detail: in.loc.describe() + " has the event triggers of an earlier release, so the next schema change will stop the " +
+			"changefeed. They can also make the application's DDL fail",
 		NextStep: "Upgrade all agents. Then install the event triggers again as an administrator; the changefeed can keep running.",
 		Command:  "weir source install " + shellword.Quote(in.Source),
 	})

@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/weir-project/weir/dispatcher"
 )
 
 // Schema changes reach readers as logical decoding messages, and any role that can connect may write one with
@@ -21,18 +23,20 @@ import (
 // stream receives a message, it waits until the transaction is visible, and looks the position up. It ignores a message
 // that is not recorded.
 //
-// There are two exceptions:
+// A database without event triggers has no such table. Only copy and repair requests are accepted there, and the
+// publication's comment records their positions.
 //
-//   - Transactions from before the recording began cannot be checked, and ignoring their messages could lose a schema
-//     change. Their messages are accepted. That covers the event triggers of releases 0.1.0 and 0.2.0, and the time
-//     before the table lost its rows in a restore or a crash.
-//   - A database without event triggers has no such table. Only copy and repair requests are accepted there, and the
-//     publication's comment records their positions.
+// Transactions from before the recording began cannot be checked. That covers the event triggers of releases 0.1.0 and 0.2.0,
+// and the time before the table lost its rows, as an unlogged one does in a crash. Ignoring such a message could lose a schema
+// change, and accepting it could drop a replica. A reader that reaches one therefore stops, unless the user vouches for it with the
+// URI option trust_until.
 
 // messageProof says on what grounds a message is accepted, and so how far it is trusted.
 type messageProof struct {
 	// recorded is false for a message that cannot be checked, because it may predate the recording of messages.
 	recorded bool
+	// stop is set unless the message is recorded or the user vouches for it. A reader returns it instead of acting on the message.
+	stop *dispatcher.StopError
 	// onlyRequests means that no event trigger has written the message, so it counts only if it is a copy request.
 	onlyRequests bool
 	// before is the table's preceding definition from weir_source.changes, for a message that omits it. The event triggers
@@ -53,6 +57,7 @@ type messageChecker struct {
 	// or are ignored if that is nil.
 	checkAfter uint64
 	unchecked  *messageProof
+	walEnd     uint64
 }
 
 // check returns nil for a message that Weir did not write. xid is that of its committed transaction.
@@ -72,17 +77,32 @@ func (c *messageChecker) check(ctx context.Context, xid uint32, lsn uint64) (*me
 	if proof := c.recorded[lsn]; proof != nil {
 		return proof, nil
 	}
-	if c.snapshot.widen(xid) <= c.checkAfter {
-		return c.unchecked, nil
+	if c.snapshot.widen(xid) > c.checkAfter || c.unchecked == nil {
+		return nil, nil
 	}
-	return nil, nil
+	proof := *c.unchecked
+	if lsn > c.upstream.loc.trustUntil {
+		proof.stop = c.unverified(lsn)
+	}
+	return &proof, nil
+}
+
+func (c *messageChecker) unverified(lsn uint64) *dispatcher.StopError {
+	loc := &c.upstream.loc
+	return &dispatcher.StopError{
+		Reason: ReasonUnverifiedChange,
+		Text: fmt.Sprintf("%s has a schema change at position %d that any of its roles could have forged, because the event triggers were "+
+			"outdated or a crash has emptied weir_source.changes", loc.describe(), lsn),
+		NextStep: fmt.Sprintf("run weir source install, and %s; or if you trust every role of the database, add trust_until=%d to the source URI "+
+			"with weir changefeed update and resume instead", loc.recopyRemedy(), c.walEnd),
+	}
 }
 
 // lookUp takes the snapshot first, so that the later queries see at least the transactions that it does.
 func (c *messageChecker) lookUp(ctx context.Context, conn *pgconn.PgConn) error {
 	// No transaction that the slot has yet to deliver has written anything before its restart_lsn.
-	rows, err := queryParams(ctx, conn,
-		"SELECT pg_current_snapshot(), coalesce(restart_lsn, '0/0') FROM pg_replication_slots WHERE slot_name::text = $1", c.slot)
+	rows, err := queryParams(ctx, conn, `SELECT pg_current_snapshot(), coalesce(restart_lsn, '0/0'), pg_current_wal_insert_lsn() - '0/0'
+		FROM pg_replication_slots WHERE slot_name::text = $1`, c.slot)
 	if err != nil {
 		return err
 	}
@@ -99,16 +119,20 @@ func (c *messageChecker) lookUp(ctx context.Context, conn *pgconn.PgConn) error 
 	}
 	u := c.upstream
 	c.recorded, c.checkAfter, c.unchecked = map[uint64]*messageProof{}, math.MaxUint64, &messageProof{}
+	c.walEnd = rows[0].number(2)
 	switch {
 	case installed.broken, !installed.logs(u.plugin) && u.loc.ddl == ddlTriggers:
 		return u.loc.noEventTrigger() // the message may be genuine, so it must not be ignored
 	case installed.recordsMessages:
 		err = c.readChanges(ctx, conn, rows[0].at(1))
-	case installed.logs(u.plugin): // these triggers record nothing, so every message is accepted
+	case installed.logs(u.plugin): // these triggers record nothing, so no message of theirs can be checked
 	case u.plugin == pgoutput:
-		err = c.readRequests(ctx, conn)
+		err = c.allowOnlyRequests(ctx, conn)
 	default:
 		c.unchecked = nil
+	}
+	if err == nil {
+		err = c.readRequests(ctx, conn)
 	}
 	if err == nil {
 		c.snapshot = snapshot
@@ -151,13 +175,19 @@ func (c *messageChecker) readChanges(ctx context.Context, conn *pgconn.PgConn, f
 	return nil
 }
 
-// readRequests is readChanges for a database without event triggers; see [publicationNote].
-func (c *messageChecker) readRequests(ctx context.Context, conn *pgconn.PgConn) error {
+// allowOnlyRequests is for a database without event triggers.
+func (c *messageChecker) allowOnlyRequests(ctx context.Context, conn *pgconn.PgConn) error {
 	note, err := c.upstream.loc.checkPublication(ctx, conn, c.upstream.anchor)
 	c.unchecked = &messageProof{onlyRequests: true}
 	if note.CheckAfter != 0 {
 		c.checkAfter = note.CheckAfter
 	}
+	return err
+}
+
+// readRequests adds the requests that were made while no function could record them; see [publicationNote].
+func (c *messageChecker) readRequests(ctx context.Context, conn *pgconn.PgConn) error {
+	note, err := readAnyNote(ctx, conn, c.upstream.anchor)
 	for _, lsn := range note.Requests {
 		c.recorded[lsn] = &messageProof{recorded: true, onlyRequests: true}
 	}

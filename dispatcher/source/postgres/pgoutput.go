@@ -32,6 +32,8 @@ type message struct {
 	row      []byte
 	changes  []*tableChange
 	repair   *rowRepair
+	// stop is set for a schema change that cannot be checked; see messages.go.
+	stop *dispatcher.StopError
 
 	// For a commit.
 	xid    uint32
@@ -159,7 +161,7 @@ func (d *pgoutputDecoder) decodeMessage(ctx context.Context, data []byte) (buffe
 	if err != nil || proof == nil {
 		return bufferedLine{}, false, err
 	}
-	if repair := parseRepair(m.Content, d.anchor); repair != nil {
+	if repair := parseRepair(m.Content, d.anchor); repair != nil && proof.stop == nil {
 		return bufferedLine{message: &message{repair: repair}, open: d.open, size: uint64(len(data)) + messageOverhead}, true, nil
 	}
 	c, err := parseTableChange(m.Content, d.anchor, proof)
@@ -168,6 +170,9 @@ func (d *pgoutputDecoder) decodeMessage(ctx context.Context, data []byte) (buffe
 	}
 	if c == nil {
 		return bufferedLine{}, false, nil
+	}
+	if proof.stop != nil {
+		return bufferedLine{message: &message{stop: proof.stop}, open: d.open, size: messageOverhead}, true, nil
 	}
 	// pgoutput sends no new Relation message for the tables of a renamed schema, so update the cached name here. Buffered
 	// rows still refer to the old message, which must not change.

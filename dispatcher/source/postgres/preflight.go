@@ -101,6 +101,7 @@ type serverFacts struct {
 	fsync              bool
 	// publishesForOthers is set if the functions are installed that publish tables without owning them.
 	publishesForOthers bool
+	outdatedTriggers   bool
 	createsInDatabase  bool
 	// exposedTo is set if the user is a superuser. It names an ordinary role that owns a table, and so could run code as
 	// that user.
@@ -129,7 +130,7 @@ func (c *checker) readFacts(ctx context.Context) error {
 	c.facts = serverFacts{
 		user: row.at(0), walLevel: row.at(1), replicates: row.at(2) == "t", readOnly: row.at(3) == "t", standby: row.at(4) == "t",
 		unboundedRetention: row.at(5) == "t", createsInDatabase: row.at(6) == "t", publishesForOthers: installed.hasFunctions,
-		exposedTo: row.at(7), fsync: row.at(8) == "t",
+		exposedTo: row.at(7), fsync: row.at(8) == "t", outdatedTriggers: installed.isOutdated(),
 	}
 	c.plugin = pgoutput
 	if !c.needs.Pgoutput || c.loc.plugin == wal2json {

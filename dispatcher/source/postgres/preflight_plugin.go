@@ -33,7 +33,10 @@ func (c *checker) checkNewAnchor(ctx context.Context) error {
 		c.report(ReasonNeedsPgoutput, fmt.Sprintf("the server at %s runs PostgreSQL %d", c.loc.Hosts, serverVersion(c.conn)),
 			"upgrade it to PostgreSQL 14 or later")
 	}
-	if err := collect(found, c.loc.checkTrigger(ctx, c.conn, c.plugin)); err != nil {
+	if c.facts.outdatedTriggers {
+		c.report(ReasonInstallOutdated, c.loc.describe()+" has the event triggers of release 0.2.0 or earlier, whose schema changes Weir cannot check",
+			"run weir source install as an administrator")
+	} else if err := collect(found, c.loc.checkTrigger(ctx, c.conn, c.plugin)); err != nil {
 		return err
 	}
 	if c.plugin == wal2json {

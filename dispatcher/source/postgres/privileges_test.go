@@ -5,6 +5,7 @@ package postgres
 import (
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -258,21 +259,21 @@ func TestAWeirSchemaThatAnotherRoleOwnsIsNeverUsed(t *testing.T) {
 }
 
 // A copy plans a query on the table, and PostgreSQL's planner evaluates the constant parts of index expressions. No client can
-// prevent that, which is why the documentation asks for a source user that is not a superuser.
+// prevent that, which is why the check rejects a superuser as the source's user.
 func TestATablesOwnerCanRunCodeAsTheSourceUser(t *testing.T) {
 	s := newServer(t)
 	owner, reader := s.owner(), s.role("reader", "REPLICATION IN ROLE pg_read_all_data")
 	require.NoError(t, s.as(owner, "CREATE TABLE t (id int PRIMARY KEY)", `CREATE FUNCTION trap() RETURNS int IMMUTABLE LANGUAGE plpgsql
 		AS 'BEGIN IF current_user <> ''`+owner+`'' THEN RAISE ''ran as %'', current_user; END IF; RETURN 0; END'`,
 		"CREATE INDEX ON t ((id + public.trap()))"))
-	warns := func() bool {
+	rejects := func() bool {
 		found, err := Preflight(t.Context(), s.uri, &Needs{Slot: SlotName("cluster", "feed"), Pgoutput: true})
 		require.NoError(t, err)
-		return slices.ContainsFunc(found.Server, func(p preflight.Problem) bool { return p.Reason == reasonSuperuser })
+		return slices.ContainsFunc(found.Server, func(p preflight.Problem) bool { return p.Reason == reasonSuperuser && !p.Warning })
 	}
-	require.True(t, warns())
+	require.True(t, rejects())
 	s.uri = s.uriOf(reader)
-	require.False(t, warns())
+	require.False(t, rejects())
 	require.ErrorContains(t, s.openTracked("t", s.beginTracked(), dispatcher.Gap{}).failure(), "ran as "+reader)
 }
 
@@ -287,7 +288,53 @@ func TestAReplicationRoleCanRequestCopiesButNotChangeTables(t *testing.T) {
 	require.True(t, hasCode(s.as(reader, "INSERT INTO t VALUES (1)"), codeNoPrivilege))
 }
 
-func TestAnEarlierReleasesInstallationWorksUntilItIsReplaced(t *testing.T) {
+// trustAsAdvised expects the reader to stop at a message that cannot be checked, and adds the option that the error offers to the URI.
+func (s *server) trustAsAdvised(r *testReader) {
+	s.t.Helper()
+	err := r.failure()
+	require.Empty(s.t, r.lines())
+	stop := stopOf(s.t, err)
+	require.Equal(s.t, "SCHEMA_CHANGE_UNVERIFIED", stop.Reason)
+	s.uri += "&" + regexp.MustCompile(`trust_until=\d+`).FindString(stop.NextStep)
+}
+
+func TestAMessageThatCannotBeCheckedStopsTheChangefeed(t *testing.T) {
+	script, err := os.ReadFile("testdata/install-0.2.0.sql")
+	require.NoError(t, err)
+	for _, plugin := range []string{pgoutput, wal2json} {
+		for name, c := range map[string]struct{ before, after string }{
+			"outdated triggers": {before: "DROP SCHEMA weir_source CASCADE; " + string(script)},
+			"crash":             {before: "CREATE PUBLICATION everything FOR ALL TABLES", after: "TRUNCATE weir_source.changes"},
+		} {
+			t.Run(plugin+", "+name, func(t *testing.T) {
+				s := newServer(t)
+				s.exec("CREATE TABLE t (id int PRIMARY KEY)", c.before)
+				trigger := s.openTrigger(plugin)
+				s.exec(c.after)
+				require.NoError(t, s.as(s.role("guest", ""),
+					`SELECT pg_logical_emit_message(true, 'weir', '{"format":1,"before":{"oid":1,"schema":"public","name":"t"}}'),
+						pg_logical_emit_message(true, 'ddl', 'DROP TABLE t')`))
+				s.trustAsAdvised(trigger)
+			})
+		}
+	}
+}
+
+func TestWeirsOwnRequestsCountUnderOutdatedTriggers(t *testing.T) {
+	script, err := os.ReadFile("testdata/install-0.2.0.sql")
+	require.NoError(t, err)
+	s := newServer(t)
+	s.exec("CREATE TABLE t (id int PRIMARY KEY); DROP SCHEMA weir_source CASCADE", string(script))
+	found, err := Preflight(t.Context(), s.uri, &Needs{Slot: SlotName("cluster", "feed"), Pgoutput: true})
+	require.NoError(t, err)
+	require.True(t, slices.ContainsFunc(found.Server, func(p preflight.Problem) bool { return p.Reason == ReasonInstallOutdated && !p.Warning }))
+	trigger := s.openTrigger(pgoutput)
+	require.NoError(t, RequestCopy(t.Context(), s.uri, SlotName("cluster", "feed"), onlyT(), schema.CopyOwn))
+	require.NoError(t, Install(t.Context(), s.uri))
+	require.Equal(t, []string{"event -- copy public.t"}, s.events(trigger))
+}
+
+func TestTheMessagesOfAnEarlierReleaseCanBeTrusted(t *testing.T) {
 	script, err := os.ReadFile("testdata/install-0.2.0.sql")
 	require.NoError(t, err)
 	for _, plugin := range []string{pgoutput, wal2json} {
@@ -295,6 +342,7 @@ func TestAnEarlierReleasesInstallationWorksUntilItIsReplaced(t *testing.T) {
 			s := newServer(t)
 			require.NoError(t, Uninstall(t.Context(), s.uri))
 			s.exec("CREATE TYPE mood AS ENUM ('ok'); CREATE TABLE t (id int PRIMARY KEY, m mood)", string(script))
+			s.uri += "&trust_until=1000000000000"
 			trigger := s.openTrigger(plugin)
 			require.Equal(t, []string{ReasonInstallOutdated}, s.findings())
 

@@ -105,6 +105,8 @@ func (r *reader) step(ctx context.Context) error {
 		return err
 	case end >= r.until, t.open != nil && t.open.TS > r.until:
 		return r.finish()
+	case t.message != nil && r.assembler.Start().Less(changelog.EventAt(t.open.TS)):
+		return t.message.stop
 	case notify == nil:
 		if err := r.assembler.Add(t.line, t.open); err != nil {
 			return err

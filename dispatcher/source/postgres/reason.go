@@ -47,8 +47,10 @@ const (
 	ReasonCopyOutdated = "COPY_OUTDATED"
 	// ReasonNoEventTrigger: the event trigger that logs schema changes is missing or disabled.
 	ReasonNoEventTrigger = "NO_EVENT_TRIGGER"
-	// ReasonInstallOutdated: the event triggers work, but are those of release 0.1.0 or 0.2.0.
+	// ReasonInstallOutdated: the event triggers are those of release 0.1.0 or 0.2.0.
 	ReasonInstallOutdated = "SOURCE_INSTALL_OUTDATED"
+	// ReasonUnverifiedChange: nothing shows that Weir's event triggers have written the message of a schema change.
+	ReasonUnverifiedChange = "SCHEMA_CHANGE_UNVERIFIED"
 	// ReasonForeignSchema: a role that is not an administrator owns the schema weir_source, or something in it.
 	ReasonForeignSchema = "SOURCE_SCHEMA_UNSAFE"
 	// ReasonUnknownTable: there is no such table.
@@ -74,8 +76,10 @@ const (
 	ReasonSlotInUse = "SLOT_IN_USE"
 	// ReasonNoPrimaryKey: a table has no primary key.
 	ReasonNoPrimaryKey = changelog.ReasonNoPrimaryKey
-	// reasonSuperuser: a warning that other roles could run code as the source's user, who is a superuser.
+	// reasonSuperuser: other roles could run code as the source's user, who is a superuser.
 	reasonSuperuser = "SOURCE_SUPERUSER"
+	// reasonMinorRelease: the server's minor release can lose changes in logical decoding.
+	reasonMinorRelease = "SOURCE_VERSION_UNSAFE"
 	// reasonUnboundedRetention: a warning that the server does not limit the WAL that a slot retains.
 	reasonUnboundedRetention = "WAL_RETENTION_UNLIMITED"
 )

@@ -97,7 +97,7 @@ func logRepair(ctx context.Context, conn *pgconn.PgConn, slot string, repair *ro
 		return err
 	}
 	lsn, err := logRequest(ctx, conn, &installed, slot, 0, repairMessage{Format: messageFormat, Slot: slot, Repair: repair})
-	if err == nil && !installed.hasFunctions {
+	if err == nil && !installed.recordsMessages {
 		err = noteRequests(ctx, conn, slot, []uint64{lsn})
 	}
 	if err == nil {

@@ -55,7 +55,7 @@ type decoder interface {
 	inTransaction() bool
 }
 
-// bufferedLine is a line of wal2json or a message of pgoutput, and its transaction.
+// bufferedLine is a line of wal2json or a message of pgoutput, and its transaction. An empty line has a message too, with only a stop.
 type bufferedLine struct {
 	line          *changelog.Line
 	message       *message

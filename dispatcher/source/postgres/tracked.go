@@ -311,6 +311,8 @@ func (r *trackedReader) add(ctx context.Context, t *bufferedLine) error {
 		if r.undeliveredCommits-len(r.lookups.held) >= progressEvery && len(r.ready) == 0 {
 			return r.emitProgress(ctx)
 		}
+	case m.stop != nil:
+		return m.stop
 	case m.repair != nil:
 		r.repair = m.repair
 		return r.releaseHeld(ctx)

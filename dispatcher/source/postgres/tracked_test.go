@@ -49,6 +49,7 @@ func (r *testReader) failure() error {
 		if err != nil {
 			return err
 		}
+		r.seen = append(r.seen, tx)
 	}
 }
 

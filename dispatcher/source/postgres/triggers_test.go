@@ -161,14 +161,22 @@ func TestAPublicationOfAllTablesExcludesWeirsTable(t *testing.T) {
 	s.exec("CREATE TABLE t (id int PRIMARY KEY)", "CREATE PUBLICATION everything FOR ALL TABLES")
 	require.Equal(t, "t", s.value("SELECT string_agg(tablename, ',') FROM pg_publication_tables"))
 
-	// The table is unlogged now, so a crash empties it. The messages before it must still count, and later forgeries must not.
+	// The table is unlogged now, so a crash empties it. That must not stop a reader that has passed the earlier messages.
 	start := s.beginTracked("t")
 	s.exec("ALTER TABLE t ADD a int", "TRUNCATE weir_source.changes")
-	trigger := s.openTracked("", start)
-	require.Equal(t, "t>t +a", trigger.steps())
-	require.NoError(t, s.as(s.role("guest", ""), forgeries()...))
+	require.Empty(t, s.findings()) // an inspection refills the table
+	trigger := s.openTracked("", fsm.At(s.integer("SELECT pg_current_wal_insert_lsn() - '0/0'")))
 	s.exec("ALTER TABLE t ADD b int")
 	require.Equal(t, "t>t +b", trigger.steps())
+	require.NoError(t, s.as(s.role("guest", ""), forgeries()...))
+
+	// Any other reader needs the user's word for them, which does not cover the later forgeries.
+	s.exec("ALTER TABLE t ADD c int")
+	s.trustAsAdvised(s.openTracked("", start))
+	trigger = s.openTracked("", start)
+	for _, want := range []string{"t>t +a", "t>t +b", "t>t +c"} {
+		require.Equal(t, want, trigger.steps())
+	}
 }
 
 func TestAnAlteredInstallationIsReported(t *testing.T) {

@@ -39,7 +39,9 @@ type location struct {
 
 	// timeline is one that the user accepts after a switchover; see checkUnmarked.
 	timeline string
-	maxRow   int // see Config.MaxRowBytes
+	// trustUntil is the position up to which the user vouches for the messages that cannot be checked; see messages.go.
+	trustUntil uint64
+	maxRow     int // see Config.MaxRowBytes
 	// keepOfOversized is how many bytes remain of a plug-in's message above maxRow; truncatedBytes if zero.
 	keepOfOversized int
 }
@@ -72,7 +74,7 @@ func (l *location) needsPgoutput() bool {
 
 // ownOptions are Weir's options, which the driver does not know.
 func ownOptions() []string {
-	return []string{"ddl", "plugin", "timeline", "new_tables", "exclude"}
+	return []string{"ddl", "plugin", "timeline", "trust_until", "new_tables", "exclude"}
 }
 
 // takeOptions parses ownOptions into l, and deletes them from options so that the driver does not see them.
@@ -83,6 +85,11 @@ func (l *location) takeOptions(options url.Values) error {
 		return errors.New("ddl must be true or false, or recopy")
 	} else if err == nil && !triggers {
 		l.ddl = ddlManual
+	}
+	var err error
+	l.trustUntil, err = strconv.ParseUint(cmp.Or(options.Get("trust_until"), "0"), 10, 64)
+	if err != nil {
+		return errors.New("trust_until must be a position in the WAL, as a decimal number")
 	}
 	newTables := cmp.Or(options.Get("new_tables"), "add")
 	l.plugin = options.Get("plugin")

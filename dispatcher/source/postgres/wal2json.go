@@ -57,6 +57,9 @@ func (d *wal2jsonDecoder) decode(ctx context.Context, lsn uint64, data []byte) (
 		if err != nil || proof == nil {
 			return bufferedLine{}, false, err
 		}
+		if proof.stop != nil {
+			return bufferedLine{line: &changelog.Line{}, message: &message{stop: proof.stop}, open: d.sequence.Open, size: lineOverhead}, true, nil
+		}
 	}
 	if len(data) == len(wal2jsonMessage) {
 		return bufferedLine{}, false, &dispatcher.StopError{

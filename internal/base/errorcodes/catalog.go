@@ -207,8 +207,13 @@ var catalog = []section{
 		},
 		{
 			"SOURCE_INSTALL_OUTDATED",
-			"The event triggers are those of release 0.1.0 or 0.2.0. The changefeed keeps working.",
+			"The event triggers are those of release 0.1.0 or 0.2.0. The changefeed stops at their next schema change.",
 			"[Install them again](replication/source.md#upgrade-the-event-triggers).",
+		},
+		{
+			"SCHEMA_CHANGE_UNVERIFIED",
+			"Any role at the source could have forged a schema change.",
+			"[Copy all tables again, or vouch for it](replication/source-problems.md#a-schema-change-cannot-be-verified).",
 		},
 		{
 			"SOURCE_SCHEMA_UNSAFE",

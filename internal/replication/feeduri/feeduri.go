@@ -25,7 +25,7 @@ func CanLoop(source, sink string) bool {
 // reach the same database as the same user, so one connection can inspect them all.
 func ConnectionOf(uri string) string {
 	options := optionsOf(uri)
-	for _, name := range []string{"ddl", "plugin", "timeline", optionNewTables, optionExclude} {
+	for _, name := range []string{"ddl", "plugin", "timeline", "trust_until", optionNewTables, optionExclude} {
 		options.Del(name)
 	}
 	database, _, _ := strings.Cut(uri, "?")

@@ -19,6 +19,8 @@ const (
 	ReasonDiverged = "SOURCE_DIVERGED"
 	// ReasonBeyondWAL means that the source's WAL ends before the changefeed's position.
 	ReasonBeyondWAL = "START_BEYOND_WAL"
+	// ReasonUnverifiedChange means that the changefeed has reached a schema change that may be forged.
+	ReasonUnverifiedChange = "SCHEMA_CHANGE_UNVERIFIED"
 	// ReasonPublicationAltered means that the publication withholds changes of some tables.
 	ReasonPublicationAltered = "PUBLICATION_ALTERED"
 	// ReasonSlotAtRisk means that the slot has used most of max_slot_wal_keep_size.
@@ -47,7 +49,7 @@ const (
 
 // NeedsNewCopy reports whether a reason code means that the changefeed has missed changes, so that resuming cannot help.
 func NeedsNewCopy(reason string) bool {
-	return slices.Contains([]string{ReasonSlotLost, ReasonPublicationLost, ReasonDiverged, ReasonBeyondWAL}, reason)
+	return slices.Contains([]string{ReasonSlotLost, ReasonPublicationLost, ReasonDiverged, ReasonBeyondWAL, ReasonUnverifiedChange}, reason)
 }
 
 // NewCopyStep is the next step for the reason codes of [NeedsNewCopy].

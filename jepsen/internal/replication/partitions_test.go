@@ -4,7 +4,6 @@ package replication
 
 import (
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 
@@ -153,20 +152,16 @@ func changePartitions(t *testing.T, f *feed, paused bool) {
 	require.Equal(t, replica, f.sink.value(t, identity), "the replica was dropped and created again")
 }
 
-// The event triggers of release 0.2.0 do not log the parents of partitions, so the replicas are unrelated tables until the
-// triggers are replaced. A partition for a new month must not make Weir create a parent that lacks the earlier partitions.
+// Without event triggers that log the parents of partitions, the replicas are unrelated tables until such triggers
+// are installed. A partition for a new month must not make Weir create a parent that lacks the earlier partitions.
 func TestUnattachedReplicasAreAttached(t *testing.T) {
 	t.Parallel()
 	c, source := sharedCluster(t), newDB(t, postgres15)
-	earlier, err := os.ReadFile("../../../dispatcher/source/postgres/testdata/install-0.2.0.sql")
-	require.NoError(t, err)
-	source.exec(t, partitionedSchema, string(earlier))
-	f := c.create(t, source, newDB(t, postgres), "--table", "public.*")
+	source.exec(t, partitionedSchema)
+	f := c.create(t, source.with("ddl=recopy"), newDB(t, postgres), "--table", "public.*")
 	f.awaitEqual(t)
 	const storage = "SELECT pg_relation_filenode('events_1')"
 	before := f.sink.value(t, storage)
-	source.exec(t, "ALTER TABLE events ADD note text DEFAULT 'a'")
-	f.awaitEqual(t)
 	require.Equal(t, null, f.sink.value(t, "SELECT to_regclass('events')"), "nothing would keep the parent up to date")
 
 	c.install(t, source)

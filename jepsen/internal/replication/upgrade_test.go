@@ -4,6 +4,7 @@ package replication
 
 import (
 	"context"
+	"regexp"
 	"testing"
 	"time"
 
@@ -75,9 +76,14 @@ func TestUpgradeFromWal2json(t *testing.T) {
 		require.NoError(t, p.Start())
 	}
 	c.awaitAgents(t)
-	progress("with_old_triggers")
+	source.exec(t, "ALTER TABLE totals ADD COLUMN with_old_triggers int DEFAULT 1")
 	c.run(t, "cluster", "upgrade")
 	c.install(t, source)
+	for _, f := range feeds {
+		trust := regexp.MustCompile(`trust_until=\d+`).FindString(f.awaitFailure(t, "SCHEMA_CHANGE_UNVERIFIED").Detail)
+		c.run(t, "changefeed", "update", f.name, "--source", source.with(trust).uri)
+		c.run(t, "changefeed", "resume", f.name)
+	}
 	progress("with_new_triggers")
 	source.await(t, plugins, "wal2json")
 
@@ -99,26 +105,25 @@ func TestUpgradeFromWal2json(t *testing.T) {
 	t.Logf("%s rows, none lost or repeated in %d sinks", source.value(t, "SELECT count(*) FROM events"), len(feeds))
 }
 
-// A user who cannot create a publication still gets a changefeed, with the triggers of either build.
+// The privileges that the first release asked for still suffice, but its triggers do not.
 func TestReleasedSetupCommands(t *testing.T) {
 	t.Parallel()
-	for name, installer := range map[string]string{"old triggers": releasedBinary(t), "new triggers": process.Weir(t)} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			c, source := sharedCluster(t), newDB(t, postgres15)
-			source.exec(t, orders)
-			out, err := c.command(installer, "source", "install", source.uri).CombinedOutput()
-			require.NoError(t, err, "%s", out)
-			sink := newDB(t, postgres)
-			writer := sink.role(t, "")
-			sink.exec(t, "GRANT CREATE ON SCHEMA public TO "+writer.at.User)
-			f := c.create(t, releasedReader(t, source), writer, "--table", "orders")
-			f.awaitEqual(t)
-			source.exec(t, "ALTER TABLE orders ADD COLUMN n int DEFAULT 3", "UPDATE orders SET v = 'c' WHERE id = 1",
-				"CREATE TABLE fresh (id int PRIMARY KEY)", "INSERT INTO fresh VALUES (1)")
-			f.awaitEqual(t)
-		})
-	}
+	c, source := sharedCluster(t), newDB(t, postgres15)
+	source.exec(t, orders)
+	out, err := c.command(releasedBinary(t), "source", "install", source.uri).CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	sink := newDB(t, postgres)
+	reader, writer := releasedReader(t, source), sink.role(t, "")
+	sink.exec(t, "GRANT CREATE ON SCHEMA public TO "+writer.at.User)
+	_, create := c.plan(reader, writer, "--table", "public.*")
+	require.Equal(t, "SOURCE_INSTALL_OUTDATED", c.rejected(t, create...).Reason)
+
+	c.install(t, source)
+	f := c.create(t, reader, writer, "--table", "public.*")
+	f.awaitEqual(t)
+	source.exec(t, "ALTER TABLE orders ADD COLUMN n int DEFAULT 3", "UPDATE orders SET v = 'c' WHERE id = 1",
+		"CREATE TABLE fresh (id int PRIMARY KEY)", "INSERT INTO fresh VALUES (1)")
+	f.awaitEqual(t)
 }
 
 func TestAChangefeedOfRelease030LearnsItsTablesOIDs(t *testing.T) {

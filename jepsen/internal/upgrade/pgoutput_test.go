@@ -84,6 +84,9 @@ func continuePgoutput(t *testing.T, binary, fixture string) {
 	require.NoError(t, joined.Start())
 	require.Equal(t, [2]uint64{m.HashA, m.HashB}, c.hashAt(m.HashIndex), "the state differs from the released build's")
 	c.awaitVoters(4)
+	if m.Level < recordedMessagesLevel {
+		c.trustOldTriggers()
+	}
 	c.awaitEqual(source, sink.db)
 	require.Equal(t, m.Level, c.status().GetLevel(), "an existing cluster keeps its feature level until it is upgraded")
 
@@ -105,6 +108,20 @@ func continuePgoutput(t *testing.T, binary, fixture string) {
 	c.eventually(func(_ context.Context, t *assert.CollectT) {
 		require.Empty(t, value(t, source, "SELECT string_agg(slot_name, ' ') FROM pg_replication_slots"))
 	})
+}
+
+// recordedMessagesLevel is that of the first release whose event triggers record their messages.
+const recordedMessagesLevel = 4
+
+// trustOldTriggers waits until the changefeed has stopped at the archive's unread migration, and vouches for all that the test does.
+func (c *testCluster) trustOldTriggers() {
+	c.eventually(func(ctx context.Context, t *assert.CollectT) {
+		feed, err := c.api.Changefeed(ctx, pgoutputFeed, nil)
+		require.NoError(t, err)
+		require.Equal(t, "SCHEMA_CHANGE_UNVERIFIED", feed.GetReason())
+		require.NoError(t, c.Command(ctx, "changefeed", "update", pgoutputFeed, "--source", sourceURI+"&trust_until=1000000000000"))
+	})
+	require.NoError(c.t, c.Command(c.t.Context(), "changefeed", "resume", pgoutputFeed))
 }
 
 // freezeAgent keeps the agent from reading. It may be frozen inside a transaction at the source, whose locks would block a migration or an
