@@ -187,11 +187,17 @@ func (c *checker) checkSettings(ctx context.Context) error {
 	// PostgreSQL evaluates a table's index expressions when it plans any query on the table, with the privileges of the caller.
 	if c.facts.exposedTo != "" {
 		c.found.Server = append(c.found.Server, preflight.Problem{
-			Reason: reasonSuperuser, Warning: true,
+			Reason: reasonSuperuser,
 			Detail: fmt.Sprintf("user %s is a superuser, and the owner of a table, such as %s, can run code as whoever reads the table",
 				c.facts.user, c.facts.exposedTo),
 			Remedy: "run CREATE ROLE weir_reader LOGIN REPLICATION IN ROLE pg_read_all_data, and use that role in the source URI",
 		})
+	}
+	if first, isOlder := firstSafeRelease(c.conn.ParameterStatus("server_version")); isOlder {
+		c.report(reasonMinorRelease,
+			fmt.Sprintf("the server at %s runs a release before PostgreSQL %s, whose logical decoding can use an outdated catalog, "+
+				"and so omit changes or print old enum labels", c.loc.Hosts, first),
+			"upgrade it to the newest minor release")
 	}
 	if !c.facts.fsync {
 		c.found.Server = append(c.found.Server, libpq.WithoutFsync("the server at "+c.loc.Hosts))
@@ -206,6 +212,15 @@ func (c *checker) checkSettings(ctx context.Context) error {
 		})
 	}
 	return nil
+}
+
+// firstSafeRelease returns the release of May 2025 for a server's major version, and whether the server is older. Since that release,
+// logical decoding tells open transactions about concurrent changes of the catalog.
+func firstSafeRelease(version string) (first string, isOlder bool) {
+	var major, minor int
+	_, _ = fmt.Sscanf(version, "%d.%d", &major, &minor) // a beta has no minor number
+	safe := map[int]int{13: 21, 14: 18, 15: 13, 16: 9, 17: 5}[major]
+	return fmt.Sprintf("%d.%d", major, safe), minor < safe
 }
 
 // opensReplication tries a replication connection, because a managed service may grant the privilege through a role of its own.

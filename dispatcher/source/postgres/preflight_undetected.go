@@ -24,26 +24,35 @@ const riskyColumnsQuery = `WITH RECURSIVE risky (type, kind) AS (
 			AND getdatabaseencoding() <> 'UTF8' AND pg_encoding_max_length(pg_char_to_encoding(getdatabaseencoding())) > 1
 	) AS found (id, kind) JOIN pg_class c ON c.oid = id JOIN pg_namespace n ON n.oid = relnamespace WHERE id >= 16384 ORDER BY 1, 2`
 
-// checkUndetected warns of the changes that neither the stream nor the catalog would show. It names one table for each kind.
+// checkUndetected rejects the tables whose replicas could come to differ in a way that neither the stream nor the catalog would show.
+// An enum gets only one warning, because that takes an administrator who switches the event triggers off.
 func (c *checker) checkUndetected(ctx context.Context) error {
 	if len(c.needs.Tables) == 0 {
 		return nil
 	}
 	rows, err := queryParams(ctx, c.conn, riskyColumnsQuery)
-	changes := map[string]string{
-		"name": "the rename of an object that a column of type regclass or a similar one names, as in table %v",
-		"key":  "a new key with a character that the source's encoding has two codes for, as could be added to table %v",
-	}
-	if serverVersion(c.conn) >= eventTriggersSettingVersion {
-		changes["enum"] = "an enum label that is added, used and renamed within seconds under SET event_triggers = off, as in table %v"
-	}
+	warnsOfEnums := serverVersion(c.conn) >= eventTriggersSettingVersion
 	for _, row := range rows {
 		name, kind := dispatcher.TableName{Schema: row.at(0), Name: row.at(1)}, row.at(2)
-		if change := changes[kind]; change != "" && slices.Contains(c.needs.Tables, name) {
-			delete(changes, kind)
-			c.found.Tables = append(c.found.Tables, preflight.Undetected(fmt.Sprintf(change, name),
-				"run weir changefeed verify after such a change, or schedule it with --verify-every").Of(name))
+		if !slices.Contains(c.needs.Tables, name) || (kind == "enum" && !warnsOfEnums) {
+			continue
 		}
+		var p preflight.Problem
+		switch kind {
+		case "name":
+			p = preflight.Undetected(fmt.Sprintf("the rename of an object that table %v names in a column of type regclass or a similar one", name),
+				"change the column's type to text, or leave the table out")
+		case "key":
+			p = preflight.Undetected(fmt.Sprintf("a new key of table %v with a character that the source's encoding has two codes for", name),
+				"convert the database to UTF-8, or leave the table out")
+		default:
+			p = preflight.Undetected(
+				fmt.Sprintf("an enum label that is added, used and renamed within seconds under SET event_triggers = off, as in table %v", name),
+				"run weir changefeed verify after such a change, or schedule it with --verify-every")
+			warnsOfEnums = false
+		}
+		p.Warning = kind == "enum"
+		c.found.Tables = append(c.found.Tables, p.Of(name))
 	}
 	return err
 }

@@ -235,10 +235,11 @@ var catalog = []section{
 		{"NEEDS_PGOUTPUT", "The changefeed reads wal2json.", "[Migrate it](replication/wal2json.md#migrate-to-pgoutput)."},
 		{
 			"SOURCE_SUPERUSER",
-			"A warning: the owners of tables could run code as the source's user, who is a superuser.",
+			"The owners of tables could run code as the source's user, who is a superuser.",
 			"[Use a role of Weir's own](replication/security.md#database-roles).",
 		},
-		{"CHANGE_UNDETECTED", "A warning: only a verification would find the effect of a certain change.", "Follow its remedy."},
+		{"SOURCE_VERSION_UNSAFE", "The source's minor release is from before May 2025, and can lose changes.", "Upgrade it."},
+		{"CHANGE_UNDETECTED", "Only a verification would find the effect of a certain change.", "Follow its remedy."},
 		{"DURABILITY_RELAXED", "A warning: the source or sink can lose commits in a crash.", "Change the named server setting."},
 		{"WAL_RETENTION_UNLIMITED", "A warning: a stalled changefeed can fill the source's disk.", "Set `max_slot_wal_keep_size`."},
 		{

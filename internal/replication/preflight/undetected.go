@@ -1,9 +1,9 @@
 package preflight
 
-// ReasonUndetected warns of a change after which a replica would differ, and which only a verification would find.
+// ReasonUndetected is the reason code for a change after which a replica would differ, and which only a verification would find.
 const ReasonUndetected = "CHANGE_UNDETECTED"
 
-// Undetected returns that warning.
+// Undetected returns a warning of such a change.
 func Undetected(change, remedy string) Problem {
 	return Problem{Reason: ReasonUndetected, Warning: true, Detail: "only a verification would notice " + change, Remedy: remedy}
 }

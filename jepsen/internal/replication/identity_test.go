@@ -149,9 +149,13 @@ func TestChangesThatHideBesideLoggedOnesAreRepaired(t *testing.T) {
 	t.Parallel()
 	source := sharedCluster(t).install(t, newDB(t, postgres18))
 	source.exec(t, ordersAs("rewritten"), ordersAs("absent"), ordersAs("widened"),
-		"CREATE TYPE mood AS ENUM ('a'); CREATE TABLE named (id int PRIMARY KEY, r regclass[], m mood)")
-	f := sharedCluster(t).create(t, source, newDB(t, postgres), "--table", "public.*")
-	require.Equal(t, 2, strings.Count(f.run(t, "changefeed", "check", f.name), "CHANGE_UNDETECTED"))
+		"CREATE TYPE mood AS ENUM ('a'); CREATE TABLE named (id int PRIMARY KEY, m mood); CREATE TABLE refused (id int PRIMARY KEY, r regclass[])")
+	sink := newDB(t, postgres)
+	_, create := sharedCluster(t).plan(source, sink, "--table", "public.*")
+	require.Equal(t, "CHANGE_UNDETECTED", sharedCluster(t).rejected(t, create...).Reason)
+	source.exec(t, "DROP TABLE refused")
+	f := sharedCluster(t).create(t, source, sink, "--table", "public.*")
+	require.Equal(t, 1, strings.Count(f.run(t, "changefeed", "check", f.name), "CHANGE_UNDETECTED"))
 	f.wait(t)
 	publication := source.value(t, "SELECT pubname FROM pg_publication")
 	source.exec(t, "ALTER TABLE rewritten ADD n int; SET LOCAL event_triggers = off; ALTER TABLE rewritten ALTER v TYPE text USING v || '!'",
@@ -187,11 +191,15 @@ func TestAKeyThatChangesInTheConversionIsReported(t *testing.T) {
 	t.Parallel()
 	c := sharedCluster(t)
 	source := c.install(t, newDB(t, postgres15).sibling(t, "ENCODING 'EUC_JP' LOCALE 'C' TEMPLATE template0"))
+	source.exec(t, orders)
+	f := c.create(t, source, newDB(t, postgres), "--table", "public.*")
+	f.pause(t) // so that the tables begin with a copy of these rows
 	source.exec(t, `CREATE TABLE twice (n int, k text, PRIMARY KEY (n, k)); CREATE TABLE once (k text PRIMARY KEY, v text);
 		INSERT INTO twice SELECT n, CASE n WHEN 3000 THEN convert_from('\x8ff3fd', 'EUC_JP') ELSE 'a' END FROM generate_series(1, 4000) n;
 		INSERT INTO once SELECT convert_from('\xadb5', 'EUC_JP') || n, convert_from('\x8ff3fd', 'EUC_JP') FROM generate_series(1, 4000) n`)
-	f := c.create(t, source, newDB(t, postgres), "--table", "public.*")
-	require.Contains(t, f.run(t, "changefeed", "check", f.name), "CHANGE_UNDETECTED")
+	_, create := c.plan(source, newDB(t, postgres), "--table", "once")
+	require.Equal(t, "CHANGE_UNDETECTED", c.rejected(t, create...).Reason)
+	f.run(t, "changefeed", "resume", f.name)
 	require.Equal(t, "SOURCE_ENCODING", f.awaitSkipped(t, "twice").Reason)
 	f.awaitEqual(t, "once")
 }
