@@ -32,8 +32,8 @@ func (s *sourceConn) tracksCopies(ctx context.Context, sink SinkProperties) (boo
 // refreshGaps is called after a schema change, which may have reset the table. If the span now has gaps, or had been skipped,
 // it reopens the source, which copies according to the gaps that it is opened with.
 func (s *sourceConn) refreshGaps(soft context.Context) *exitStatus {
-	s.copy.staging.requested, s.copy.staging.due = false, false
 	gaps, end := s.copy.readGaps(soft)
+	s.copy.staging.requested, s.copy.staging.due = false, len(gaps) == 0 // a reloaded table is ready for its swap at once
 	if end != nil || (len(gaps) == 0 && SkipOf(s.copy.gaps) == nil) {
 		return end
 	}

@@ -42,6 +42,8 @@ type Step struct {
 	Before *Partitioning
 	// Truncate removes the rows before the actions are applied.
 	Truncate bool
+	// Reload is set with Truncate if the transaction then fills the table again. Readers should not see it empty in between.
+	Reload *Reload
 	// Actions lead to Table: drops, then renames, type changes, dropped NOT NULL constraints and additions. Unless Copy is
 	// set, they leave the text of all values unchanged.
 	Actions []Action
@@ -49,6 +51,12 @@ type Step struct {
 	Copy CopyMode
 	// Reason and Detail say why the resulting table cannot be replicated, if so.
 	Reason, Detail string
+}
+
+// Reload describes a table that one transaction has truncated and filled again. The new rows follow the barrier.
+type Reload struct {
+	// Table is the definition of those rows, or nil if it is unknown.
+	Table *Table
 }
 
 // Migration returns the change that applies the steps.

@@ -129,6 +129,7 @@ type migration struct {
 // netChange is the net effect of a transaction on one table.
 type netChange struct {
 	before, after *table // nil if the table does not exist; they may lack columns if the transaction only truncates
+	unchanged     *table // the definition of a table that is only reloaded, if it is known; see describeReloads
 	fill          map[int]string
 	mode          schema.CopyMode
 	truncated     bool
@@ -270,7 +271,7 @@ func newStep(from fsm.TableRef, t *table, mode schema.CopyMode) schema.Step {
 // step describes a table that exists before and after the transaction.
 func (n *netChange) step() schema.Step {
 	step := newStep(n.before.ref(), n.after, n.mode)
-	step.Truncate, step.Before = n.truncated, n.before.partitioning()
+	step.Truncate, step.Reload, step.Before = n.truncated, n.reload(), n.before.partitioning()
 	// A TRUNCATE carries no definition, so newStep has rejected the table. But pgoutput sent it, so it can be replicated.
 	if !n.altered {
 		step.Reason, step.Detail = "", ""

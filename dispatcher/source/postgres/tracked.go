@@ -360,6 +360,11 @@ func (r *trackedReader) commit(ctx context.Context, ts uint64, m *message) error
 	if len(r.migration.order) == 0 {
 		return r.queueRows(ctx, tx, &r.before, m.xid, ts)
 	}
+	if r.spec.Trigger {
+		if err := r.describeReloads(ctx, ts); err != nil {
+			return err
+		}
+	}
 	change, own := r.migration.change(r.upstream.loc.scope), r.ownChange()
 	if len(change.Steps) > 0 {
 		tx.FirstTS = ts - 1

@@ -33,7 +33,7 @@
 //  3. gaps.go and tracking.go: copies and skipped tables. ownership.go keeps the user's rows safe.
 //  4. event.go: writing a barrier at most once. journal.go does that without transactional DDL.
 //  5. migration.go, reset.go and trees.go: schema changes from pgoutput. change.go and alter.go: those from wal2json.
-//  6. staging.go and swap.go: new copies that leave the old rows readable.
+//  6. staging.go, swap.go and reload.go: new copies that leave the old rows readable.
 //  7. identity.go: noticing that someone else has replaced a table or a column.
 //  8. pool.go: connections, and how abandoned statements are ended.
 package replica

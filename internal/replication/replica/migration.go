@@ -29,7 +29,7 @@ import (
 //
 // The first is left out if the step asks for a copy, or if the table's state is not known to be the one before the barrier:
 // it has gaps, or an earlier attempt or run has touched it. A transient error is not a table's failure. It aborts the
-// barrier, which is then written again.
+// barrier, which is then written again. A table that is truncated and filled again takes a way of its own (reload.go).
 
 // gapUpdate is a table's gap after a migration. Updates are collected, and stored in the transaction that records the
 // barrier. The old gaps help to decide whether a table is protected, so without transactional DDL they must still be there
@@ -172,7 +172,7 @@ func (e *Event) applyStep(ctx context.Context, s *schema.Step) error {
 		to.protected, to.gaps, to.staleSinceMS = false, nil, from.staleSinceMS
 		to.registration.record = from.registration.record
 	}
-	gap, err := e.update(ctx, to, s, reset || len(to.gaps) > 0 || to.wasDropped())
+	gap, err := e.update(ctx, to, s, reset || to.wasDropped())
 	e.updates = append(e.updates, gapUpdate{source: s.To, name: to.name, gap: gap})
 	return err
 }
@@ -305,6 +305,15 @@ func (e *Event) updateTable(ctx context.Context, t *target, s *schema.Step, rese
 	if s.Reason != "" {
 		return &dispatcher.Gap{Reason: s.Reason, Detail: s.Detail, StaleSinceMS: e.staleSince(t)}, e.applyDropsAndRenames(ctx, t.name, s.Actions)
 	}
+	if e.keepsRowsThrough(s, t) {
+		switch {
+		case !reset && canStageReload(s, t):
+			return e.stageReload(ctx, t, s)
+		case len(s.Table.Columns) == 0:
+			return e.postponeReload(t), nil
+		}
+		reset = true
+	}
 	run := func(apply func(want *Layout) error) (failure, err error) {
 		return e.attempt(ctx, func() error {
 			if s.Truncate && len(s.Table.Columns) == 0 {
@@ -317,7 +326,7 @@ func (e *Event) updateTable(ctx context.Context, t *target, s *schema.Step, rese
 			return apply(want)
 		})
 	}
-	if !reset {
+	if !reset && len(t.gaps) == 0 {
 		if failure, err := run(func(want *Layout) error { return e.applyActions(ctx, want, s) }); failure == nil {
 			return nil, err
 		}

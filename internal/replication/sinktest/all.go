@@ -70,6 +70,8 @@ func All(t *testing.T, fixture func(testing.TB) *Fixture, only ...string) {
 		{"a mark survives a rename", markSurvivesRename},
 		{"a staged copy", stagedCopy},
 		{"a staged copy alters the table", stagedCopyAlters},
+		{"a reloaded table keeps its rows until the swap", reloadKeepsRows},
+		{"a reload that cannot be streamed keeps the rows too", reloadFallsBackToACopy},
 		{"a staged copy loses its table", stagingTableDropped},
 		{"a staged copy beside an old agent", stagingBesideAnOldAgent},
 		{"a staged copy is interrupted at its swap", swapInterrupted},

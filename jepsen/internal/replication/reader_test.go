@@ -135,6 +135,30 @@ func TestAStaleTableIsReadableAndReported(t *testing.T) {
 	require.Equal(t, "2000", sink.value(t, "SELECT count(*) FROM report WHERE has_table_privilege('public', 't', 'SELECT')"))
 }
 
+func TestAReloadedTableIsNeverSeenEmpty(t *testing.T) {
+	parallelWide(t)
+	source := sharedCluster(t).install(t, newDB(t, postgres15))
+	const fill = "INSERT INTO whole SELECT n, %d FROM generate_series(1, 500) n; INSERT INTO halves TABLE whole"
+	source.exec(t, "CREATE TABLE whole (id int PRIMARY KEY, v int); CREATE TABLE halves (LIKE whole INCLUDING ALL)", fmt.Sprintf(fill, 0))
+	feeds := fanOut(t, source, sized([]product{postgres, mariadb, sqlite}, allSinks), tableFlags("whole", "halves,split=2")...)
+	for _, f := range feeds {
+		f.wait(t)
+		readThroughout(t, f.sink, newShrinkage())
+	}
+	for round, alter := range []string{"", "", "ALTER TABLE whole ALTER v TYPE bigint;", ""} {
+		source.exec(t, "TRUNCATE whole, halves;"+alter+fmt.Sprintf(fill, round+1))
+		if round == 0 { // the next reload overtakes this one's swap
+			continue
+		}
+		for _, f := range feeds {
+			f.requireEqualAfterWait(t)
+		}
+	}
+	for _, f := range feeds {
+		f.awaitHealth(t, "ok")
+	}
+}
+
 func TestATableWithAUniqueIndexIsNotSplit(t *testing.T) {
 	const create = "CREATE TABLE t (id int PRIMARY KEY, v int UNIQUE)"
 	c, source, _ := pair(t, create+"; INSERT INTO t SELECT n, n FROM generate_series(1, 100) n")
