@@ -69,7 +69,7 @@ type ChangeStream func(yield func([]Change) error) error
 //     actions cannot be applied: the table gets the step's definition, no rows, and a gap without a reason. If that fails
 //     permanently too, the gap gets the failure's reason. No table's failure fails the barrier. A [CopyStager] postpones the
 //     change of the table until the copy is complete.
-//   - WriteDDL succeeds without a record for a sync point at which one of [DDL.Tables] awaits a copy.
+//   - WriteDDL succeeds without a record for a sync point at which one of [DDL.Tables] has a gap.
 //   - Write stores [Batch.Copy]. A batch without changes succeeds whatever the state of the table.
 type CopyTracker interface {
 	// Gaps returns the gaps within the writer's span, in key order. It is called after a claim and changes nothing.

@@ -13,8 +13,8 @@ import (
 )
 
 // A row in [SyncPointTable] states that the sink held exactly the source's state at one position. That all dispatchers wait
-// at the position does not prove this. A table may be incomplete because it awaits a copy. It may also hold later rows,
-// because its copy read them, or because the control plane was restored from a backup and is behind the sink.
+// at the position does not prove this. A table may be incomplete because it is being copied or is skipped. It may also hold later
+// rows, because its copy read them, or because the control plane was restored from a backup and is behind the sink.
 //
 // The sink's own records show both cases, so the sink decides. If the statement would be false, it writes no row, and the
 // barrier still succeeds.
@@ -27,7 +27,7 @@ func (e *Event) syncPoint(ctx context.Context) (done bool, err error) {
 	if later, err := e.hasLaterRows(ctx); err != nil || later {
 		return false, err
 	}
-	if awaits, err := e.awaitsCopy(ctx); err != nil || awaits {
+	if incomplete, err := e.hasIncompleteTable(ctx); err != nil || incomplete {
 		return false, err
 	}
 	key := &e.DDL.Key
@@ -49,25 +49,24 @@ func (e *Event) hasLaterRows(ctx context.Context) (later bool, err error) {
 	return later, nil
 }
 
-// awaitsCopy reports whether one of the sync point's tables is being copied or is about to be. The gaps of other tables do not
+// hasIncompleteTable reports whether one of the sync point's tables has a gap, for whatever reason. The gaps of other tables do not
 // count, because a table that is dropped from the changefeed leaves its gaps behind.
-func (e *Event) awaitsCopy(ctx context.Context) (bool, error) {
+func (e *Event) hasIncompleteTable(ctx context.Context) (bool, error) {
 	if !e.Spec.TrackCopies {
 		return false, nil
 	}
-	awaiting := map[string]bool{}
-	err := e.db.eachRow(ctx, e.Tx, "SELECT id FROM "+GapTable+ofChangefeed+" AND reason IN ('', ?, ?)",
-		[]any{e.Spec.Cluster, e.Spec.Changefeed, dispatcher.ReasonCopyNeeded, dispatcher.ReasonCopyDeferred},
+	incomplete := map[string]bool{}
+	err := e.db.eachRow(ctx, e.Tx, "SELECT id FROM "+GapTable+ofChangefeed, []any{e.Spec.Cluster, e.Spec.Changefeed},
 		func(rows *sql.Rows) error {
 			var id string
 			err := rows.Scan(&id)
-			awaiting[id] = true
+			incomplete[id] = true
 			return err
 		})
-	if err != nil || len(awaiting) == 0 {
+	if err != nil || len(incomplete) == 0 {
 		return false, err
 	}
-	return slices.ContainsFunc(e.DDL.Tables, func(t dispatcher.TableName) bool { return awaiting[e.db.gaps(e.Tx, e.Spec, t.Ref()).id()] }), nil
+	return slices.ContainsFunc(e.DDL.Tables, func(t dispatcher.TableName) bool { return incomplete[e.db.gaps(e.Tx, e.Spec, t.Ref()).id()] }), nil
 }
 
 // copyEndPrefix starts the pseudo-table names of the fence rows that say up to where a copy has read the source.

@@ -25,7 +25,7 @@ func inconsistentSyncPoints(t *testing.T, p *Fixture) {
 		require.NoError(t, f.Write(w, dispatcher.Batch{Copy: &progress}))
 	}
 	require.False(t, f.records(50), "the table is being copied")
-	for _, reason := range []string{dispatcher.ReasonCopyNeeded, dispatcher.ReasonCopyDeferred} {
+	for _, reason := range []string{dispatcher.ReasonCopyNeeded, dispatcher.ReasonCopyDeferred, "NO_PRIMARY_KEY"} {
 		report(dispatcher.CopyProgress{Gap: dispatcher.Gap{Reason: reason}})
 		require.False(t, f.records(50), reason)
 	}
