@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/keycode"
@@ -40,7 +42,7 @@ func (r rebuilder) run(ctx context.Context, old, next *replica.Layout, c *conver
 	if err != nil {
 		return err
 	}
-	if err := createAs(ctx, r.tx, next, rebuiltTable); err != nil {
+	if err := r.create(ctx, old, next); err != nil {
 		return err
 	}
 	if err := r.copyRows(ctx, old, next, c); err != nil {
@@ -65,6 +67,41 @@ func (r rebuilder) run(ctx context.Context, old, next *replica.Layout, c *conver
 		}
 	}
 	return nil
+}
+
+var (
+	// inertText matches the strings, quoted names and comments of a statement.
+	inertText = regexp.MustCompile("(?s)'[^']*'|\"[^\"]*\"|`[^`]*`|\\[[^]]*]|--[^\n]*|/\\*.*?\\*/")
+	// unkeptClause matches the clauses of CREATE TABLE that SQLite's catalog does not describe well enough to write them again.
+	unkeptClause = regexp.MustCompile(`(?i)\b(CHECK|UNIQUE|REFERENCES|COLLATE|AUTOINCREMENT|ON\s+CONFLICT)\b|\b(STRICT)\b[^)]*$`)
+)
+
+// create creates the new table, with the defaults and NOT NULL constraints that the user has given the old one. It rejects a table
+// that has any other clause of the user's, which would be lost.
+func (r rebuilder) create(ctx context.Context, old, next *replica.Layout) error {
+	var statement string
+	err := r.tx.QueryRowContext(ctx, "SELECT sql FROM sqlite_schema WHERE type = 'table' AND name = ? COLLATE NOCASE", old.Name).Scan(&statement)
+	if err != nil {
+		return fmt.Errorf("read the definition of table %s: %w", old.Name, err)
+	}
+	if found := unkeptClause.FindStringSubmatch(inertText.ReplaceAllString(statement, " ")); found != nil {
+		return replica.Reject("SQLite can make this change only by creating table %s anew, which would lose its %s clause",
+			old.Name, strings.ToUpper(found[1]+found[2]))
+	}
+	defaults, err := queryStrings(ctx, r.tx, "SELECT coalesce(dflt_value, '') FROM pragma_table_xinfo(?) WHERE hidden <> 1 ORDER BY cid", old.Name)
+	if err != nil {
+		return err
+	}
+	return replica.Exec(ctx, r.tx, next.CreateSQL(rebuiltTable, func(c *replica.Column) string {
+		definition := c.Declared
+		if at := slices.IndexFunc(old.Columns, func(was replica.Column) bool { return was.Name == c.Name }); defaults[at] != "" {
+			definition += " DEFAULT (" + defaults[at] + ")"
+		}
+		if wasOrIsKey := old.InKey(c.Name) || next.InKey(c.Name); c.NotNull && !wasOrIsKey {
+			definition += " NOT NULL"
+		}
+		return definition
+	}))
 }
 
 // indexDefinitions returns the CREATE INDEX statements of a table.

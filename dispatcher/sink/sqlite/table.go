@@ -65,21 +65,13 @@ func (tables) SideEffect(ctx context.Context, tx sqltoken.Tx, table string) (obj
 
 // Create implements [replica.Tables].
 func (tables) Create(ctx context.Context, tx sqltoken.Tx, want *replica.Layout) error {
-	if err := createAs(ctx, tx, want, want.Name); err != nil {
-		return err
+	if err := replica.Exec(ctx, tx, want.CreateSQL(want.Name, func(c *replica.Column) string { return c.Declared })); err != nil {
+		return fmt.Errorf("create table %s: %w", want.Name, err)
 	}
 	for i := range want.Columns {
 		if err := recordType(ctx, tx, want.Name, want.Columns[i].Name, want.Columns[i].Source); err != nil {
 			return err
 		}
-	}
-	return nil
-}
-
-// createAs creates a table with the given layout and name.
-func createAs(ctx context.Context, tx sqltoken.Tx, l *replica.Layout, name string) error {
-	if err := replica.Exec(ctx, tx, l.CreateSQL(name, func(c *replica.Column) string { return c.Declared })); err != nil {
-		return fmt.Errorf("create table %s: %w", name, err)
 	}
 	return nil
 }
