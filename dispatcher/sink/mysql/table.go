@@ -104,12 +104,25 @@ func guessSourceType(declared string) string {
 	return "text"
 }
 
-// SideEffect implements [replica.Tables]. No session setting disables triggers.
+// SideEffect implements [replica.Tables]. No session setting disables triggers. An engine without transactions counts too: it would keep
+// the rows of a write that is rolled back, such as a stale owner's.
 func (tables) SideEffect(ctx context.Context, tx sqltoken.Tx, table string) (object, remedy string, err error) {
-	var name string
-	err = tx.QueryRowContext(ctx, `SELECT TRIGGER_NAME FROM information_schema.TRIGGERS
-		WHERE EVENT_OBJECT_SCHEMA = DATABASE() AND EVENT_OBJECT_TABLE = ? LIMIT 1`, table).Scan(&name)
-	return "trigger " + quote(name), "remove it: DROP TRIGGER " + quote(name), err
+	var trigger, engine sql.NullString
+	err = tx.QueryRowContext(ctx, `SELECT
+		(SELECT TRIGGER_NAME FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA = DATABASE() AND EVENT_OBJECT_TABLE = ? LIMIT 1),
+		(SELECT ENGINE FROM information_schema.TABLES WHERE TABLE_SCHEMA = DATABASE() AND TABLE_NAME = ? LIMIT 1)`,
+		table, table).Scan(&trigger, &engine)
+	switch {
+	case err != nil:
+		return "", "", err
+	case trigger.Valid:
+		return "trigger " + quote(trigger.String), "remove it: DROP TRIGGER " + quote(trigger.String), nil
+	case !engine.Valid || engine.String == "InnoDB":
+		return "", "", sql.ErrNoRows
+	}
+	err = tx.QueryRowContext(ctx, "SELECT ENGINE FROM information_schema.ENGINES WHERE ENGINE = ? AND TRANSACTIONS <> 'YES'", engine.String).
+		Scan(&engine)
+	return "the non-transactional engine " + engine.String, "convert it: ALTER TABLE " + quote(table) + " ENGINE = InnoDB", err
 }
 
 // Create implements [replica.Tables].

@@ -302,8 +302,8 @@ var catalog = []section{
 		{"SINK_TABLE_NAME SINK_COLUMN_NAME", "The sink cannot store a name, or tell two apart.", "Rename at the source, or omit the table."},
 		{
 			"SINK_SIDE_EFFECT",
-			"A trigger, rule, cascading foreign key or row-level security would act on writes.",
-			"Drop it, or grant the named privilege.",
+			"A trigger, rule, cascading foreign key or row-level security would act on writes, or a MySQL table's engine cannot roll them back.",
+			"Drop the object, grant the named privilege, or convert the table to InnoDB.",
 		},
 		{
 			"SINK_UNWRITABLE SINK_FULL SINK_IO_ERROR",

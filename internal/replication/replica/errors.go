@@ -37,7 +37,8 @@ const (
 	ReasonTableName = "SINK_TABLE_NAME"
 	// ReasonColumnName: the sink cannot store a column's name, or cannot tell it from another.
 	ReasonColumnName = "SINK_COLUMN_NAME"
-	// ReasonSideEffect: a trigger, rule or row-level security policy at the sink would act on replicated writes.
+	// ReasonSideEffect: a trigger, rule or row-level security policy at the sink would act on replicated writes, or the
+	// table cannot roll them back.
 	ReasonSideEffect = "SINK_SIDE_EFFECT"
 )
 
