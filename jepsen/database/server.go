@@ -49,6 +49,8 @@ type Options struct {
 	Data fs.FS
 	// Args are appended to the server's command line.
 	Args []string
+	// Env has further variables of the server's environment, as NAME=VALUE.
+	Env []string
 }
 
 // Start initializes and starts a server and waits until it is ready. It returns [ErrMissing] if the database is not
@@ -148,7 +150,7 @@ func (s *Server) launch(ctx context.Context, install, run string) error {
 			return fmt.Errorf("%s: %w: %s", install, err, out)
 		}
 	}
-	return s.keep(slices.Concat(as, []string{run}, runArgs, s.options.Args))
+	return s.keep(slices.Concat(as, []string{"env"}, s.options.Env, []string{run}, runArgs, s.options.Args))
 }
 
 func (s *Server) arguments(ctx context.Context, program, data string) (install, run []string, err error) {

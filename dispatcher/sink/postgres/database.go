@@ -8,6 +8,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/replication/libpq"
 	"github.com/weir-project/weir/internal/replication/replica"
 )
 
@@ -18,8 +19,8 @@ func dialect() *replica.Database {
 	same := func(a, b string) bool { return a == b }
 	d := &replica.Database{
 		Name: "PostgreSQL", Placeholder: func(n int) string { return "$" + strconv.Itoa(n) }, Empty: "TRUNCATE TABLE", Delete: "DELETE FROM",
-		NoTimeouts: noTimeouts,
-		Table:      sinkTable, QuoteTable: quoteTable, Quote: quote, SameName: same, BadName: badName,
+		NoTimeouts: noTimeouts, MoneyScale: libpq.MoneyScale,
+		Table: sinkTable, QuoteTable: quoteTable, Quote: quote, SameName: same, BadName: badName,
 		FoldTable: func(name string) string { return name },
 		Declare:   declaredType, IsLossless: isLossless, IsPermanent: isPermanent, BarriersUsable: barriersUsable(), RetryLocks: retryLocks,
 		IsTableFailure: isTableFailure, IsDenied: isDenied, DropForeignKeys: dropForeignKeys, RecordsDeletable: recordsDeletable(),

@@ -7,7 +7,6 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weir-project/weir/fence/clock"
-	"github.com/weir-project/weir/internal/replication/libpq"
 )
 
 // Callers borrow a connection of the pool through one of these methods, all of which translate the error that they return:
@@ -70,7 +69,7 @@ func (l *location) borrowLive(ctx context.Context) (*pooledConn, error) {
 // would also drop the statements of queryPrepared.
 func (c *pooledConn) reset(ctx context.Context) {
 	c.rollBack(ctx)
-	if _, err := querySimple(ctx, c.conn, "RESET ALL; SELECT pg_catalog.pg_advisory_unlock_all(); "+libpq.FlushCommits); err != nil {
+	if _, err := querySimple(ctx, c.conn, "RESET ALL; SELECT pg_catalog.pg_advisory_unlock_all(); "+prepareSession); err != nil {
 		closeConn(c.conn)
 	}
 }

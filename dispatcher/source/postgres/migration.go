@@ -130,6 +130,7 @@ type migration struct {
 type netChange struct {
 	before, after *table // nil if the table does not exist; they may lack columns if the transaction only truncates
 	unchanged     *table // the definition of a table that is only reloaded, if it is known; see describeReloads
+	refusal       *changelog.Problem // see money.go
 	fill          map[int]string
 	mode          schema.CopyMode
 	truncated     bool
@@ -246,6 +247,7 @@ func (n *netChange) effect() schema.Effect {
 	switch {
 	case n.before == nil:
 		e.Step = newStep(fsm.TableRef{}, n.after, schema.CopyOwn)
+		n.refuse(&e.Step)
 		return e
 	case n.after == nil:
 		e.Step = schema.Step{From: n.before.ref(), Before: n.before.partitioning()}
@@ -282,6 +284,7 @@ func (n *netChange) step() schema.Step {
 	if !exact {
 		step.Copy = max(step.Copy, schema.CopyOwn)
 	}
+	n.refuse(&step)
 	n.postponeCopy(&step)
 	return step
 }

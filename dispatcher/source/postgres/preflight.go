@@ -26,6 +26,8 @@ type Needs struct {
 	Streams int
 	// Others are the cluster's other changefeeds with a PostgreSQL source, on any server.
 	Others []Consumer
+	// SinkMoneyScale is as in [dispatcher.SourceSpec].
+	SinkMoneyScale func(context.Context) (int, error)
 }
 
 // Findings are the problems of a source: those of the given tables, and those that concern any changefeed.
@@ -41,7 +43,9 @@ func Preflight(ctx context.Context, uri string, needs *Needs) (Findings, error) 
 	c := &checker{loc: &loc, needs: needs}
 	err = loc.withSlowConn(ctx, "check the prerequisites", func(conn *pgconn.PgConn) error {
 		c.conn = conn
-		steps := []func(context.Context) error{c.readFacts, c.checkTables, c.checkPlugin, c.checkSettings, c.checkCapacity, c.checkUndetected}
+		steps := []func(context.Context) error{
+			c.readFacts, c.checkTables, c.checkMoney, c.checkPlugin, c.checkSettings, c.checkCapacity, c.checkUndetected,
+		}
 		for _, step := range steps {
 			if err := step(ctx); err != nil {
 				return err

@@ -25,13 +25,16 @@ func settings() map[string]string {
 		"client_encoding": "UTF8", "datestyle": "ISO, MDY", "intervalstyle": "postgres", "timezone": "UTC",
 		"extra_float_digits": "1", "bytea_output": "hex", "search_path": "pg_catalog, pg_temp",
 		"standard_conforming_strings": "on", "quote_all_identifiers": "off", "default_transaction_isolation": "read committed",
-		"lc_monetary": "C", "array_nulls": "on", "xmloption": "content", "transform_null_equals": "off",
+		"array_nulls": "on", "xmloption": "content", "transform_null_equals": "off",
 		"statement_timeout": "0", "idle_in_transaction_session_timeout": "0",
 		"jit":                 "off",     // compiling a catalog query takes longer than running it
 		"row_security":        "off",     // a query that a policy would filter fails instead
 		"client_min_messages": "warning", // wal2json reports omitted changes as warnings
 	}
 }
+
+// prepareSession completes the settings of a new or reset session. As a parameter, lc_monetary would hide the database's own; see money.go.
+const prepareSession = "SET lc_monetary = 'C'; " + libpq.FlushCommits
 
 // printPath is the search path under which values are printed. The path decides whether regclass values and wal2json's type
 // names include their schema, and existing replicas hold them without "public.". Other roles may create objects in public,
@@ -64,7 +67,7 @@ func (l *location) connectHost(ctx context.Context, replication bool) (*pgconn.P
 	}
 	// Dispatchers rely on a copy request or a change of the publication as soon as it has committed, so a crash must not
 	// undo it, whatever the server's synchronous_commit is.
-	if _, err := querySimple(ctx, conn, libpq.FlushCommits); err != nil {
+	if _, err := querySimple(ctx, conn, prepareSession); err != nil {
 		closeConn(conn)
 		return nil, l.translateError("connect", err)
 	}

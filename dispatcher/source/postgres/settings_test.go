@@ -15,10 +15,12 @@ import (
 // The triggers print the value of a new column, and the bounds of partitions, in the application's session.
 func TestTheTriggersPrintValuesLikeAnAgent(t *testing.T) {
 	s := newServer(t)
+	agent := settings()
+	agent["lc_monetary"] = "C" // from prepareSession
 	for _, name := range []string{"datestyle", "intervalstyle", "timezone", "extra_float_digits", "bytea_output", "lc_monetary"} {
 		s.exec(fmt.Sprintf(`DO $$ BEGIN
 			ASSERT (SELECT lower(%s) = ANY (lower(proconfig::text)::text[]) FROM pg_proc WHERE proname = 'log_changes'), %[1]s;
-		END $$`, literal(name+"="+settings()[name])))
+		END $$`, literal(name+"="+agent[name])))
 	}
 }
 
@@ -62,6 +64,8 @@ func TestDefaultsOfTheDatabaseAndRoleDoNotChangeValues(t *testing.T) {
 	conn, err := loc.connect(t.Context(), false)
 	require.NoError(t, err)
 	defer closeConn(conn)
+	require.Equal(t, "local C on content", show(t, conn))
+	(&pooledConn{conn: conn}).reset(t.Context())
 	require.Equal(t, "local C on content", show(t, conn))
 }
 

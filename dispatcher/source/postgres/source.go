@@ -198,7 +198,7 @@ func (s *Source) openWal2json(
 	if spec.Trigger {
 		err = loc.checkTrigger(ctx, conn, wal2json)
 	} else {
-		missing, err = loc.checkTable(ctx, conn, spec.Table.Ref())
+		missing, err = loc.checkTable(ctx, conn, &spec)
 	}
 	if err != nil {
 		return nil, err
@@ -273,8 +273,8 @@ func prepare(ctx context.Context, conn *pgconn.PgConn, loc *location, spec *disp
 
 // checkTable rejects a table whose changes are not all logged. A missing table is accepted, because the WAL may still have
 // changes for it.
-func (l *location) checkTable(ctx context.Context, conn *pgconn.PgConn, name fsm.TableRef) (missing bool, err error) {
-	t, err := readTable(ctx, conn, name)
+func (l *location) checkTable(ctx context.Context, conn *pgconn.PgConn, spec *dispatcher.SourceSpec) (missing bool, err error) {
+	t, err := readTable(ctx, conn, spec.Table.Ref())
 	if err != nil {
 		return false, l.translateError("read the catalog", err)
 	}
@@ -284,7 +284,7 @@ func (l *location) checkTable(ctx context.Context, conn *pgconn.PgConn, name fsm
 	if p := t.check(); p != nil {
 		return false, l.stopAt(p)
 	}
-	return false, nil
+	return false, l.checkWal2jsonMoney(ctx, conn, t, spec.SinkMoneyScale)
 }
 
 // acquireUpstream returns a reference to the state that a changefeed's readers share.

@@ -140,6 +140,9 @@ func (s *Source) openTracked(
 	if !spec.Trigger {
 		r.begin(now, base)
 	}
+	if err := r.refuseMoney(ctx, conn); err != nil {
+		return nil, errors.Join(err, r.Close())
+	}
 	return r, nil
 }
 
@@ -362,6 +365,9 @@ func (r *trackedReader) commit(ctx context.Context, ts uint64, m *message) error
 	}
 	if r.spec.Trigger {
 		if err := r.describeReloads(ctx, ts); err != nil {
+			return err
+		}
+		if err := r.refuseMoneyAtBarrier(ctx, m.xid); err != nil {
 			return err
 		}
 	}

@@ -225,7 +225,11 @@ var catalog = []section{
 			"Too few slots or WAL senders are free for the changefeeds and a base backup.",
 			"Run `weir source slots URI --leaked`, or raise the limit.",
 		},
-		{"TABLE_NOT_REPLICABLE", "The WAL or the plug-in omits changes of the table.", "Follow the remedy in the message, or run `weir table drop`."},
+		{
+			"TABLE_NOT_REPLICABLE",
+			"The WAL or the plug-in omits changes of the table, or its amounts of [`money`](replication/replicas.md#money) would change at the sink.",
+			"Follow the remedy in the message, or run `weir table drop`.",
+		},
 		{
 			"SOURCE_ENCODING ROW_TOO_LARGE",
 			"A value is not UTF-8, a key changes in the conversion to UTF-8, or a row exceeds 512 MiB as text.",

@@ -58,6 +58,8 @@ type Database struct {
 	IsTableFailure, IsDenied func(error) bool
 	// LargeRows is a statement that lets the rest of the transaction transfer rows of any size. It may be empty.
 	LargeRows string
+	// MoneyScale queries the result of [Sink.MoneyScale]. It is empty if the database stores money as text.
+	MoneyScale string
 	// MetadataExists queries whether the metadata table that is its parameter exists.
 	MetadataExists string
 	// RecordsTypes is set if the database records the source type of each replicated column. A column without a

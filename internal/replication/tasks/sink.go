@@ -52,6 +52,19 @@ func openSink(uri string, patience time.Duration) (builtInSink, error) {
 	}
 }
 
+// moneyScaleOf implements [dispatcher.SourceSpec.SinkMoneyScale] for a check. It fails for a sink that is not built in.
+func moneyScaleOf(uri string) func(context.Context) (int, error) {
+	return func(ctx context.Context) (int, error) {
+		sink, err := openSink(uri, checkPatience)
+		if s, ok := sink.(dispatcher.MoneySink); ok && err == nil {
+			ctx, cancel := checkContext(ctx)
+			defer cancel()
+			return s.MoneyScale(ctx, uri)
+		}
+		return dispatcher.PrintedMoneyScale, err
+	}
+}
+
 // checkExistingRows rejects a copy that would mix with rows at the sink, unless the task says what to do with them.
 func checkExistingRows(ctx context.Context, task *weirv1.Task, tables []dispatcher.TableName) error {
 	if copyMode(task) == schema.CopyReplace && task.GetSlot() != "" {
