@@ -25,7 +25,7 @@ import (
 )
 
 const (
-	sourceA, sourceB = "postgres://u@a/db", "postgres://u@b/db"
+	sourceA, sourceB = "postgres://u@a/db?sslmode=verify-full", "postgres://u@b/db?sslmode=verify-full"
 	createSlot       = weirv1.TaskKind_TASK_KIND_CREATE_SLOT
 	dropSlot         = weirv1.TaskKind_TASK_KIND_DROP_SLOT
 )

@@ -74,7 +74,7 @@ func (w *slotFixture) reporting(report *weirv1.SourceStatus) (tasks func() []*we
 }
 
 func TestEachSourceDatabaseIsInspectedOncePerRound(t *testing.T) {
-	sources := map[string]string{"a1": sourceA, "a2": sourceA + "?ddl=recopy&exclude=x", "b": sourceB, "file": "wal2json:/log"}
+	sources := map[string]string{"a1": sourceA, "a2": sourceA + "&ddl=recopy&exclude=x", "b": sourceB, "file": "wal2json:/log"}
 	withPausedChangefeeds(t, sources, func(t *testing.T, w *slotFixture, _ *inspectedState) {
 		tasks := w.reporting(&weirv1.SourceStatus{WalStatus: "reserved", RetainedBytes: 42, SafeWalBytes: new(int64(0))})
 		w.agent("n1", nil)

@@ -86,7 +86,7 @@ func (s *Server) route(ctx context.Context, req any, method string, handler grpc
 	if s.host.Stopping() {
 		return nil, &apierror.Error{Kind: apierror.ShuttingDown}
 	}
-	if err := prepareURIs(req); err != nil {
+	if err := s.prepareURIs(req); err != nil {
 		return nil, err
 	}
 	m, mutates := req.(mutation)

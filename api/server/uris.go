@@ -7,7 +7,9 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/weir-project/weir/api/internal/apierror"
+	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/address"
+	"github.com/weir-project/weir/internal/replication/feeduri"
 )
 
 // connectionString matches text such as "host=db password=x", which has no scheme and may contain a secret. It does not
@@ -17,15 +19,34 @@ var connectionString = regexp.MustCompile(`^[^:]*[=@\s]`)
 // prepareURIs checks and normalizes the sources and sinks of a request. It runs before the request is forwarded, proposed or
 // given to an agent, because a command is in the Raft log even if the state machine rejects it. It finds the fields by name,
 // so that it also covers methods that are added later.
-func prepareURIs(req any) error {
+func (s *Server) prepareURIs(req any) error {
 	message, ok := req.(proto.Message)
 	if !ok {
 		return nil
 	}
-	return prepareURIsOf(message.ProtoReflect())
+	return prepareURIsOf(message.ProtoReflect(), func(uri string) bool { return s.isNewURI(req, uri) })
 }
 
-func prepareURIsOf(message protoreflect.Message) error {
+// isNewURI reports whether a request's URI gets a TLS mode. One that merely refers to a changefeed's database does not, because an
+// earlier release may have stored it without a mode.
+func (s *Server) isNewURI(req any, uri string) bool {
+	switch req.(type) {
+	case *weirv1.CreateChangefeedRequest, *weirv1.UpdateChangefeedRequest, *weirv1.CheckChangefeedRequest:
+		return true
+	case *weirv1.ListLeftoversRequest, *weirv1.CleanSinkRequest: // their changefeed has been removed
+		return false
+	}
+	if view, _, ok := s.replica.Local(); ok {
+		for feed := range view.Changefeeds() {
+			if feed.Source == uri {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+func prepareURIsOf(message protoreflect.Message, isNew func(uri string) bool) error {
 	fields := message.Descriptor().Fields()
 	for i := range fields.Len() {
 		field := fields.Get(i)
@@ -33,9 +54,12 @@ func prepareURIsOf(message protoreflect.Message) error {
 		switch {
 		case field.Cardinality() == protoreflect.Repeated || !message.Has(field):
 		case field.Kind() == protoreflect.MessageKind:
-			err = prepareURIsOf(message.Get(field).Message())
+			err = prepareURIsOf(message.Get(field).Message(), isNew)
 		case field.Kind() == protoreflect.StringKind && (field.Name() == "source" || field.Name() == "sink"):
 			uri := address.Normalize(message.Get(field).String())
+			if isNew(uri) {
+				uri = feeduri.WithTLSMode(uri)
+			}
 			message.Set(field, protoreflect.ValueOfString(uri))
 			err = checkURI(string(field.Name()), uri)
 		}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/weir-project/weir/api/internal/apitest"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fsm"
 )
 
 // uriField is a source or sink in the request of a method.
@@ -93,7 +94,9 @@ func TestURIsAreStoredInOneSpelling(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 1)
 		for i, sink := range [][2]string{
-			{"postgresql:///d?host=replica", "postgres://replica/d"},
+			{"postgresql:///d?host=replica", "postgres://replica/d?sslmode=verify-full"},
+			{"mysql://u@replica/d", "mysql://u@replica/d?tls=true"},
+			{"mysql://u@other/d?tls=false", "mysql://u@other/d?tls=false"},
 			{"kafka://b:9092/t?host=x&owner=ops@example.com", "kafka://b:9092/t?host=x&owner=ops@example.com"},
 			{"memory", "memory"},
 		} {
@@ -106,5 +109,27 @@ func TestURIsAreStoredInOneSpelling(t *testing.T) {
 			feed, _ := c.Log.View().Changefeed(name)
 			require.Equal(t, sink[1], feed.Sink)
 		}
+	})
+}
+
+// Commands pass a changefeed's URIs back to the cluster, also those that an earlier release has stored without a TLS mode.
+func TestOnlyANewURIGetsATLSMode(t *testing.T) {
+	withSlotFixture(t, func(t *testing.T, w *slotFixture) {
+		const source, sink = "postgres://u@old/d", "mysql://u@old/d"
+		w.Log.MustApply(t, &fsm.CreateChangefeed{Name: "old", Source: source, Sink: sink, SinkFenced: true})
+		var used []string
+		w.observe = func(task *weirv1.Task, _ *weirv1.TaskResult) {
+			if kind := task.GetKind(); kind == weirv1.TaskKind_TASK_KIND_LIST_TABLES || kind == weirv1.TaskKind_TASK_KIND_LIST_LEFTOVERS {
+				used = append(used, task.GetSource()+task.GetSink())
+			}
+		}
+		w.agent("n1", nil)
+		for _, uri := range []string{source, "postgres://u@new/d"} {
+			_, err := weirv1.NewSourcesClient(w.api).ListSourceTables(t.Context(), &weirv1.ListSourceTablesRequest{Source: uri})
+			require.NoError(t, err)
+		}
+		_, err := weirv1.NewSinksClient(w.api).ListLeftovers(t.Context(), &weirv1.ListLeftoversRequest{Changefeed: "removed", Sink: sink})
+		require.NoError(t, err)
+		require.Equal(t, []string{source, "postgres://u@new/d?sslmode=verify-full", sink}, used)
 	})
 }

@@ -111,9 +111,11 @@ services:
       - -ec
       - |
         weir cluster members --wait --voters 3 --timeout 1m
-        weir source install postgres://weir@source:5432/app --timeout 1m
+        # These two databases have no TLS, and only this project's network reaches them.
+        weir source install 'postgres://weir@source:5432/app?sslmode=disable' --timeout 1m
         weir changefeed get app 2>/dev/null ||
-          weir changefeed create app --source postgres://weir@source:5432/app --sink postgres://weir@sink:5432/app --table 'public.*' --timeout 1m
+          weir changefeed create app --table 'public.*' --timeout 1m \
+            --source 'postgres://weir@source:5432/app?sslmode=disable' --sink 'postgres://weir@sink:5432/app?sslmode=disable'
 
 # The volume `cluster` keeps servers that have lost their own volumes from founding a second cluster.
 volumes: {ca: {}, tls: {}, cluster: {}, s1: {}, s2: {}, s3: {}, n1: {}, n2: {}, source: {}, sink: {}}

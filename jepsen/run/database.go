@@ -39,5 +39,5 @@ func withLedger(uri string) string {
 	if strings.Contains(uri, "?") {
 		return uri + "&ledger=true"
 	}
-	return uri + "?ledger=true"
+	return uri + "?tls=preferred&ledger=true" // for MySQL; the cluster would otherwise add the mode, and so store another URI
 }

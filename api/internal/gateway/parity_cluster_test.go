@@ -41,7 +41,7 @@ type cluster struct {
 	shards fsm.DispatcherID // the last of withShards
 }
 
-const brokenURI = "postgres://u@broken/db"
+const brokenURI = "postgres://u@broken/db?sslmode=disable"
 
 func newCluster(t *testing.T) *cluster {
 	c := &cluster{ca: identitytest.New(t), http: map[fsm.ServerID]*bufconn.Listener{}}

@@ -23,7 +23,9 @@ func TestATableThatCannotRollBackIsRefused(t *testing.T) {
 			query(t, d, "CREATE TABLE t (id bigint PRIMARY KEY, v varchar(20))")
 			f := sinktest.NewTracked(t, fixtureOf(t, d))
 			w := f.Follow("t")
-			write := func(id int) error { return f.Write(w, dispatcher.Batch{Changes: []dispatcher.Change{sinktest.Put(id, "v")}}) }
+			write := func(id int) error {
+				return f.Write(w, dispatcher.Batch{Changes: []dispatcher.Change{sinktest.Put(id, "v")}})
+			}
 			for id, engine := range []string{"MyISAM", "MEMORY"} {
 				query(t, d, "ALTER TABLE t ENGINE = "+engine)
 				require.ErrorContains(t, sink.CheckTables(t.Context(), d.URL(), map[dispatcher.TableName][]string{{Name: "t"}: {"id"}}, nil), engine)

@@ -27,11 +27,16 @@ func translateError(dbName string, err error) error {
 	}
 	if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted {
 		return replica.Retryable(replica.ReasonUnreachable, dbName, "has a TLS certificate that the agent does not accept ("+neterror.Cause(err)+")",
-			"Install a certificate for that host name, and name its CA with ssl-ca=PATH in the URI.", err)
+			"Install a certificate for that host name, and name its CA with ssl-ca=PATH in the URI. "+
+				"For the certificate that MySQL generates, which has no host name, also add tls=verify-ca.", err)
+	}
+	if errors.Is(err, mysql.ErrNoTLS) {
+		return replica.Retryable(replica.ReasonUnreachable, dbName, "does not offer TLS",
+			"Turn on TLS at the server. To send all rows in plaintext, put tls=false into the URI.", err)
 	}
 	_, network := errors.AsType[net.Error](err)
 	if network || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, mysql.ErrInvalidConn) ||
-		errors.Is(err, driver.ErrBadConn) || errors.Is(err, mysql.ErrNoTLS) {
+		errors.Is(err, driver.ErrBadConn) {
 		return replica.Unreachable(dbName, err)
 	}
 	return err

@@ -59,3 +59,20 @@ func TestPreflightRemediesGiveAccess(t *testing.T) {
 		})
 	}
 }
+
+// MariaDB 10 has no certificate by default, and MySQL has one that it has signed itself.
+func TestASinkThatFailsItsTLSIsRejected(t *testing.T) {
+	for _, kind := range []database.Kind{database.MariaDB, database.MySQL} {
+		t.Run(kind.String(), func(t *testing.T) {
+			sink, err := New(Config{})
+			require.NoError(t, err)
+			uri := database.New(t, kind).URL()
+			problems, err := sink.Preflight(t.Context(), uri+"?tls=true", nil, nil)
+			require.NoError(t, err)
+			require.Len(t, problems, 1)
+			require.False(t, problems[0].Warning)
+			require.Regexp(t, "tls=false|ssl-ca=PATH", problems[0].Remedy)
+			require.NoError(t, sink.CheckAccess(t.Context(), uri+"?tls=preferred"))
+		})
+	}
+}

@@ -128,8 +128,8 @@ type migration struct {
 
 // netChange is the net effect of a transaction on one table.
 type netChange struct {
-	before, after *table // nil if the table does not exist; they may lack columns if the transaction only truncates
-	unchanged     *table // the definition of a table that is only reloaded, if it is known; see describeReloads
+	before, after *table             // nil if the table does not exist; they may lack columns if the transaction only truncates
+	unchanged     *table             // the definition of a table that is only reloaded, if it is known; see describeReloads
 	refusal       *changelog.Problem // see money.go
 	fill          map[int]string
 	mode          schema.CopyMode

@@ -74,7 +74,7 @@ func sortedTables(tables map[dispatcher.TableName][]string) []dispatcher.TableNa
 }
 
 // connectionProblem explains a failed connection. The problem is an error only if the server itself has refused the
-// connection. A server that does not respond may just be restarting, so that is a warning.
+// connection, or has failed its TLS. A server that does not respond may just be restarting, so that is a warning.
 func (s *Server) connectionProblem(err error) preflight.Problem {
 	if stop, ok := errors.AsType[*dispatcher.StopError](err); ok {
 		return preflight.FromStop(stop)
@@ -85,6 +85,12 @@ func (s *Server) connectionProblem(err error) preflight.Problem {
 	remedy := neterror.NextStep
 	if known, ok := errors.AsType[*Error](s.TranslateError(s.Description, err)); ok {
 		remedy = cmp.Or(known.NextStep, remedy) // for example, of a TLS certificate
+	}
+	if neterror.IsTLSFailure(err) {
+		return preflight.Problem{
+			Reason: ReasonDenied, Remedy: remedy,
+			Detail: fmt.Sprintf("the connection to the sink, %s, cannot be protected with TLS (%s)", s.Description, neterror.Cause(err)),
+		}
 	}
 	return preflight.Problem{
 		Reason: ReasonUnreachable, Warning: true,

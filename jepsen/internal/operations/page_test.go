@@ -60,8 +60,9 @@ type walkthrough struct {
 	shop *pair
 }
 
-const createShop = `weir source install postgres://weir@` + databaseHost + `:5432/shop
-weir changefeed create shop --source postgres://weir@db:5432/shop --sink postgres://weir@db:5432/shop_copy --table orders,at=40:70 --timeout 1m
+const createShop = `weir source install 'postgres://weir@` + databaseHost + `:5432/shop?sslmode=disable'
+weir changefeed create shop --source 'postgres://weir@db:5432/shop?sslmode=disable' --sink 'postgres://weir@db:5432/shop_copy?sslmode=disable' \
+	--table orders,at=40:70 --timeout 1m
 `
 
 func (w *walkthrough) start() clusterStatus {

@@ -30,7 +30,9 @@ func startPostgres(t *testing.T) *postgres {
 	return &postgres{t: t, server: server, address: relay.Address()}
 }
 
-func (p *postgres) uri(name string) string { return "postgres://weir@" + p.address + "/" + name }
+func (p *postgres) uri(name string) string {
+	return "postgres://weir@" + p.address + "/" + name + "?sslmode=disable"
+}
 
 func (p *postgres) create(name string) *sql.DB {
 	d, err := p.server.Create(p.t.Context(), name)

@@ -28,7 +28,7 @@ func TestRestoreTwice(t *testing.T) {
 func restoreTwice(t *testing.T) {
 	c, pg := startTLSCluster(t), startPostgres(t)
 	file, shopSink := c.startFileFeed(), pg.create("shop")
-	finishShop := c.startShopFeed(pg.uri("shop") + "?ledger=true")
+	finishShop := c.startShopFeed(pg.uri("shop") + "&ledger=true")
 	steady, altered := pg.newPair("steady", "orders"), pg.newPair("altered", "orders", "renamed", "dropped")
 	c.replicate(pg, steady)
 	c.replicate(pg, altered)
@@ -104,7 +104,7 @@ func restoreTwice(t *testing.T) {
 // replicate creates a changefeed of all tables of the source.
 func (c *testCluster) replicate(pg *postgres, d *pair) {
 	c.weir("source", "install", pg.uri(d.name))
-	args := []string{"changefeed", "create", d.name, "--source", pg.uri(d.name), "--sink", pg.uri(d.name+"_copy") + "?ledger=true", "--timeout=1m"}
+	args := []string{"changefeed", "create", d.name, "--source", pg.uri(d.name), "--sink", pg.uri(d.name+"_copy") + "&ledger=true", "--timeout=1m"}
 	for _, table := range userTables(c.t, d.source) {
 		args = append(args, "--table", table+",at=50")
 	}

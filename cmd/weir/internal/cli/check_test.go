@@ -134,6 +134,9 @@ func TestCreateRejectsAnUnusableSinkBeforeASlotExists(t *testing.T) {
 	noDatabase.Name, noUser.User, down.Port = "typo", "typo", unusedPort(t)
 	create := "changefeed create shop --table a --source " + r.source + " --sink "
 	r.expect(create+noDatabase.URL(), ExitUsage, `INVALID_SINK.*CREATE DATABASE "typo"`)
+	verified := strings.Replace(sink.URL(), "sslmode=disable", "sslmode=verify-full", 1)
+	r.expect(create+verified, ExitUsage, "SINK_DENIED.*cannot be protected with TLS.*sslmode=disable")
+	r.expect("source slots "+verified, ExitFailed, "Turn on TLS.*sslmode=disable")
 	r.expect(create+noUser.URL(), ExitUsage, `SINK_DENIED.*role "typo"`)
 	r.expect(create+"sqlite:"+filepath.Join(t.TempDir(), "typo", "sink.db"), ExitUsage, "SINK_UNWRITABLE.*mkdir -p")
 

@@ -9,8 +9,8 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
-	"github.com/weir-project/weir/dispatcher/address"
 	"github.com/weir-project/weir/dispatcher/source/postgres"
+	"github.com/weir-project/weir/internal/replication/feeduri"
 	"github.com/weir-project/weir/internal/replication/tasks"
 )
 
@@ -29,7 +29,7 @@ type sourceInstall struct {
 
 // Run installs or prints the event trigger.
 func (c *sourceInstall) Run(x *call) error {
-	c.Source = address.Normalize(c.Source)
+	c.Source = feeduri.WithTLSMode(c.Source)
 	if c.Print && x.asJSON() {
 		return x.json(map[string]string{"script": postgres.InstallScript()})
 	}
@@ -70,7 +70,7 @@ type sourceUninstall struct {
 
 // Run removes the event trigger.
 func (c *sourceUninstall) Run(x *call) error {
-	c.Source = address.Normalize(c.Source)
+	c.Source = feeduri.WithTLSMode(c.Source)
 	return x.withClient(func(ctx context.Context, api *client.Client) error {
 		if err := x.administer(ctx, api, c.Source, func(sources weirv1.SourcesClient) error {
 			_, err := sources.UninstallEventTrigger(ctx, &weirv1.UninstallEventTriggerRequest{Source: c.Source})
@@ -112,7 +112,7 @@ const slotLeaked = "leaked"
 
 // Run drops the selected slots and lists the rest.
 func (c *sourceSlots) Run(x *call) error {
-	c.Source = address.Normalize(c.Source)
+	c.Source = feeduri.WithTLSMode(c.Source)
 	return x.withClient(func(ctx context.Context, api *client.Client) error {
 		if err := c.drop(ctx, x, api); err != nil {
 			return err

@@ -12,11 +12,12 @@ import (
 	"github.com/weir-project/weir/dispatcher/sink/sqlite"
 	"github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/dispatcher/source/wal2json"
+	"github.com/weir-project/weir/internal/replication/feeduri"
 )
 
-// sourceURI checks the syntax of a source, normalizes it, and makes the path of a file absolute.
+// sourceURI checks the syntax of a source, normalizes it, gives it a TLS mode, and makes the path of a file absolute.
 func sourceURI(uri string) (string, error) {
-	uri = address.Normalize(uri)
+	uri = feeduri.WithTLSMode(uri)
 	switch session.SchemeOf(uri) {
 	case wal2json.Scheme:
 		return absoluteURI("--source", uri)
@@ -29,7 +30,7 @@ func sourceURI(uri string) (string, error) {
 
 // sinkURI is sourceURI for a sink. flag names the argument in errors.
 func sinkURI(flag, uri string) (string, error) {
-	uri = address.Normalize(uri)
+	uri = feeduri.WithTLSMode(uri)
 	switch session.SchemeOf(uri) {
 	case sqlite.Scheme:
 		return absoluteURI(flag, uri)
