@@ -14,7 +14,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/weir-project/weir/api/client"
-	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher"
 	upstream "github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/dispatcher/source/wal2json"
@@ -57,15 +56,13 @@ func Agent(ctx context.Context, cfg AgentConfig) error {
 	if err != nil {
 		return err
 	}
-	system, timers := clock.System(), clock.SystemTimers{}
 	api, err := cfg.connect(store, logger)
 	if err != nil {
 		return fmt.Errorf("create client: %w", err)
 	}
 	defer api.Close()
-	if hasOwnTLS := store != nil && cfg.store == nil; hasOwnTLS && metrics != nil {
-		metrics.revocations.Store(&revocations{api: weirv1.NewRevocationsClient(api)})
-	}
+	cfg.enforceRevocations(metrics, api)
+	system, timers := clock.System(), clock.SystemTimers{}
 	connectors, err := newConnectors(system, timers, timing.TimeoutLease(), &cfg)
 	if err != nil {
 		return err
@@ -100,14 +97,19 @@ func Agent(ctx context.Context, cfg AgentConfig) error {
 	}
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	if cfg.Keepalives != nil {
-		keepaliveCtx, end := context.WithCancel(context.WithoutCancel(ctx)) // the supervisor must also detect a stalled shutdown
-		defer end()
-		go sendKeepalives(keepaliveCtx, cfg.Keepalives, node, timing.KeepalivePeriod(), logger, stop)
-	}
+	defer cfg.keepAlive(ctx, node, timing.KeepalivePeriod(), logger, stop)()
 	defer probes.follow(ctx, node.Ready)()
 	defer serveTasks(ctx, node, api, logger)()
 	return errors.Join(node.Run(ctx), closeLedger())
+}
+
+// keepAlive reports to the supervisor, if any, until end is called. It outlasts ctx, because a shutdown can stall too.
+func (cfg *AgentConfig) keepAlive(ctx context.Context, node *dispatcher.Node, period time.Duration, log hclog.Logger, stop func()) (end func()) {
+	ctx, end = context.WithCancel(context.WithoutCancel(ctx))
+	if cfg.Keepalives != nil {
+		go sendKeepalives(ctx, cfg.Keepalives, node, period, log, stop)
+	}
+	return end
 }
 
 // ledger opens the configured ledger. It returns nil if there is none.

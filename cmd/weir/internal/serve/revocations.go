@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/internal/base/identity"
 )
@@ -19,6 +20,13 @@ type revocations struct {
 
 	mu    sync.Mutex
 	names map[string]bool
+}
+
+// enforceRevocations applies to an agent with a certificate and a metrics port of its own. An embedded one uses its server's.
+func (cfg *AgentConfig) enforceRevocations(metrics *exporter, api *client.Client) {
+	if cfg.TLS != (identity.Files{}) && cfg.MetricsAddress != "" {
+		metrics.revocations.Store(&revocations{api: weirv1.NewRevocationsClient(api)})
+	}
 }
 
 func (r *revocations) isRevoked(ctx context.Context, id identity.Identity) bool {
