@@ -16,6 +16,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/replication/feeduri"
 	"github.com/weir-project/weir/internal/replication/health"
+	"github.com/weir-project/weir/internal/replication/inspection"
 	"github.com/weir-project/weir/internal/replication/taskreason"
 )
 
@@ -52,7 +53,7 @@ func (s *Server) WaitChangefeed(ctx context.Context, req *weirv1.WaitChangefeedR
 		return nil, apierror.Malformed("position", "has an unknown stage")
 	}
 	if nodewire.IsZeroPosition(req.GetPosition()) {
-		at, err = s.verifier.SourcePosition(ctx, feed)
+		at, err = s.sourceEnd(ctx, feed)
 		if err != nil {
 			return nil, err
 		}
@@ -72,6 +73,18 @@ func (s *Server) WaitChangefeed(ctx context.Context, req *weirv1.WaitChangefeedR
 			}, nil
 		}
 	}
+}
+
+// sourceEnd returns the end of the source's WAL. It fails if that is before the changefeed's earlier watermark: the source has then
+// gone back, and the sink would seem to have all its transactions. The start of a copy lies 1 behind the WAL's end.
+func (s *Server) sourceEnd(ctx context.Context, feed fsm.Changefeed) (fsm.Position, error) {
+	end, err := s.verifier.SourcePosition(ctx, feed)
+	if err == nil && end.TS+1 < feed.Watermark.TS {
+		return end, apierror.TaskFailure(inspection.ReasonBeyondWAL,
+			"the source's WAL ends at %d, before the watermark %v of changefeed %s, as after a restore or a failover", end.TS, feed.Watermark, feed.Name).
+			Next("save the rows that only the sink has, pause the changefeed if it is running, and resume it with --recopy")
+	}
+	return end, err
 }
 
 // lacking says what keeps the sink from having everything up to a position, and when to look again. It returns "" once the

@@ -168,6 +168,7 @@ func TestARestoredSourceCostsNoReplica(t *testing.T) {
 	f.removeLater(t) // while the restored server still runs
 	source.admit(t)
 	failure := f.awaitFailure(t, "START_BEYOND_WAL")
+	require.Equal(t, "START_BEYOND_WAL", c.rejected(t, "changefeed", "wait", f.name).Reason)
 	source.overtake(t)
 	require.Equal(t, "START_BEYOND_WAL", c.rejected(t, "changefeed", "resume", f.name).Reason)
 	f.run(t, "changefeed", "resume", f.name, "--force")
