@@ -103,6 +103,8 @@ type serverFacts struct {
 	readOnly, standby  bool
 	unboundedRetention bool
 	fsync              bool
+	// anyStandbyCounts is set if synchronous_standby_names matches every replication connection.
+	anyStandbyCounts bool
 	// publishesForOthers is set if the functions are installed that publish tables without owning them.
 	publishesForOthers bool
 	outdatedTriggers   bool
@@ -120,7 +122,7 @@ const factsQuery = `SELECT current_user, current_setting('wal_level'),
 	has_database_privilege(current_database(), 'CREATE'),
 	(SELECT min(rolname::text) FROM pg_roles WHERE NOT rolsuper AND current_setting('is_superuser')::bool
 		AND pg_roles.oid IN (SELECT relowner FROM pg_class WHERE relkind = 'r' AND relpersistence = 'p')),
-	current_setting('fsync')::bool`
+	current_setting('fsync')::bool, current_setting('synchronous_standby_names') ~ '(^|[ ,(])"?[*]"?($|[ ,)])'`
 
 func (c *checker) readFacts(ctx context.Context) error {
 	row, err := singleRow(queryParams(ctx, c.conn, factsQuery))
@@ -135,6 +137,7 @@ func (c *checker) readFacts(ctx context.Context) error {
 		user: row.at(0), walLevel: row.at(1), replicates: row.at(2) == "t", readOnly: row.at(3) == "t", standby: row.at(4) == "t",
 		unboundedRetention: row.at(5) == "t", createsInDatabase: row.at(6) == "t", publishesForOthers: installed.hasFunctions,
 		exposedTo: row.at(7), fsync: row.at(8) == "t", outdatedTriggers: installed.isOutdated(),
+		anyStandbyCounts: row.at(9) == "t",
 	}
 	c.plugin = pgoutput
 	if !c.needs.Pgoutput || c.loc.plugin == wal2json {
@@ -202,6 +205,12 @@ func (c *checker) checkSettings(ctx context.Context) error {
 			fmt.Sprintf("the server at %s runs a release before PostgreSQL %s, whose logical decoding can use an outdated catalog, "+
 				"and so omit changes or print old enum labels", c.loc.Hosts, first),
 			"upgrade it to the newest minor release")
+	}
+	if c.facts.anyStandbyCounts {
+		c.report(dispatcher.ReasonSource,
+			"the server at "+c.loc.Hosts+" has * in synchronous_standby_names, so it would take Weir for a standby, "+
+				"and acknowledge commits that no real standby has",
+			"list the standbys by name in synchronous_standby_names, and run SELECT pg_reload_conf()")
 	}
 	if !c.facts.fsync {
 		c.found.Server = append(c.found.Server, libpq.WithoutFsync("the server at "+c.loc.Hosts))

@@ -4,12 +4,15 @@ package postgres
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/internal/replication/preflight"
 	"github.com/weir-project/weir/jepsen/database"
 )
 
@@ -55,5 +58,23 @@ func TestPreflightKeepsRoomForOtherChangefeedsAndABackup(t *testing.T) {
 			}
 			require.Equal(t, c.want, strings.Join(settings, " "))
 		})
+	}
+}
+
+func TestPreflightRejectsAServerThatWouldTakeWeirForAStandby(t *testing.T) {
+	server, err := database.StartWith(t.Context(), database.Logical, database.Options{Args: []string{"-c", "synchronous_commit=local"}})
+	if err != nil {
+		database.SkipOrFail(t, err)
+	}
+	t.Cleanup(func() { require.NoError(t, server.Stop()) })
+	d, err := server.Create(t.Context(), "app")
+	require.NoError(t, err)
+	s := serverAt(t, d)
+	for names, want := range map[string]bool{`*`: true, `ANY 1 (db2,"*")`: true, `FIRST 1 (db2, "db*")`: false} {
+		s.exec("ALTER SYSTEM SET synchronous_standby_names = "+literal(names), "SELECT pg_reload_conf()")
+		require.Eventually(t, func() bool { return s.value("SHOW synchronous_standby_names") == names }, 20*time.Second, 5*time.Millisecond)
+		found, err := Preflight(t.Context(), s.uri, &Needs{Slot: SlotName("cluster", "new"), Pgoutput: true})
+		require.NoError(t, err)
+		require.Equal(t, want, slices.ContainsFunc(found.Server, func(p preflight.Problem) bool { return !p.Warning }), names)
 	}
 }
