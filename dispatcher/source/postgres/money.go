@@ -39,15 +39,10 @@ const moneyTypesQuery = `WITH RECURSIVE part (root, id) AS (
 	) AS parts (inner_id)
 ) SELECT root FROM part WHERE id = 'money'::regtype`
 
-// isMoney reports whether a column stores money or an array of it, perhaps through a domain.
-func (c *column) isMoney() bool {
-	return strings.TrimSuffix(pgtype.Stored(c.declared()), "[]") == "money"
-}
-
-// mayHoldMoney is also true for a type whose structure is a hash, or is unknown.
+// mayHoldMoney is true for money, and for a type whose structure is a hash, or is unknown.
 func (c *column) mayHoldMoney() bool {
 	isOpaque := c.Structure == "" || strings.HasPrefix(c.Structure, "custom ")
-	return c.isMoney() || (c.TypeOID >= firstUserOID && isOpaque)
+	return pgtype.IsMoney(c.declared()) || (c.TypeOID >= firstUserOID && isOpaque)
 }
 
 // moneyCandidates returns the oids of the tables' types that may hold money.
@@ -80,7 +75,7 @@ func checkMoney(ctx context.Context, conn *pgconn.PgConn, sink moneyScaleFunc, t
 	for _, t := range tables {
 		for i := range t.Columns {
 			c, stored := &t.Columns[i], atSink
-			if !c.isMoney() && atSink == atSource { // a composite type or a range becomes text
+			if !pgtype.IsMoney(c.declared()) && atSink == atSource { // a composite type or a range becomes text
 				stored = dispatcher.PrintedMoneyScale
 			}
 			holdsMoney := slices.ContainsFunc(types, func(r textRow) bool { return r.at(0) == strconv.FormatUint(uint64(c.TypeOID), 10) })

@@ -55,3 +55,6 @@ func Stored(declared string) string {
 	name, structure := Split(declared)
 	return cmp.Or(structure, name)
 }
+
+// IsMoney reports whether a type stores money or an array of it, perhaps through a domain.
+func IsMoney(declared string) bool { return strings.TrimSuffix(Stored(declared), "[]") == "money" }

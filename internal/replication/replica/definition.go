@@ -36,7 +36,7 @@ func (d *Database) adoptDefinition(ctx context.Context, tx sqltoken.Tx, name str
 
 // checkDefinition rejects a table that would accept the source's rows without an error, but store different ones.
 // Layout.checkChange compares each row with the columns' types. This function covers what a row does not show: generated
-// columns and collations.
+// columns, collations and currencies.
 func (d *Database) checkDefinition(ctx context.Context, tx sqltoken.Tx, tbl *Layout, source *schema.Table) error {
 	for i := range source.Columns {
 		col := &source.Columns[i]
@@ -50,6 +50,9 @@ func (d *Database) checkDefinition(ctx context.Context, tx sqltoken.Tx, tbl *Lay
 				have.Name).
 				Next("give it one that compares exactly")
 		}
+	}
+	if err := d.checkMoneyAsText(ctx, tx, tbl, source); err != nil {
+		return err
 	}
 	return d.checkExpressions(ctx, tx, tbl, source)
 }

@@ -48,7 +48,12 @@ func TestMoneyKeepsItsAmountOrItsTableIsRefused(t *testing.T) {
 		require.Contains(t, c.rejected(t, create...).Message, "table public."+refused.table+" has money in column v")
 	}
 
-	equal, text := c.create(t, source, yenSink, tableFlags("prices", "orders")...), c.create(t, source, textSink, "--table", "orders")
+	source.exec(t, "CREATE TABLE labels (id int PRIMARY KEY, v money); INSERT INTO labels VALUES (1, 1000)")
+	yenSink.exec(t, "CREATE TABLE labels (id int PRIMARY KEY, v text)")
+	equal, text := c.create(t, source, yenSink, tableFlags("prices", "orders", "labels")...), c.create(t, source, textSink, "--table", "orders")
+	require.Contains(t, equal.awaitSkipped(t, "labels").Detail, "would store money as text")
+	yenSink.exec(t, "ALTER TABLE labels ALTER v TYPE money USING NULL")
+	equal.run(t, "table", "copy", equal.name, "--table", "labels")
 	equal.wait(t)
 	text.wait(t)
 	source.exec(t, "INSERT INTO prices VALUES (2, 5)", "ALTER TABLE orders ADD fee money DEFAULT 300")
