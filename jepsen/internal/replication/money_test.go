@@ -16,7 +16,7 @@ import (
 
 // yenServer returns a database on a new server whose currency has no decimals.
 func yenServer(t *testing.T) *db {
-	locales, err := os.MkdirTemp("", "weir-locales-") // the server's account cannot enter the test's own directory
+	locales, err := os.MkdirTemp("", "weir-locales-") //nolint:usetesting // the server's account cannot enter the test's own directory
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, os.RemoveAll(locales)) })
 	require.NoError(t, os.Chmod(locales, 0o755))
