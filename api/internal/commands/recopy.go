@@ -6,7 +6,6 @@ import (
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/shellword"
 	"github.com/weir-project/weir/internal/replication/feeduri"
-	"github.com/weir-project/weir/internal/replication/inspection"
 	"github.com/weir-project/weir/internal/replication/taskreason"
 )
 
@@ -34,10 +33,10 @@ func Recopy(view *fsm.View, req *weirv1.ResumeChangefeedRequest) (*fsm.ResumeCha
 // That WAL may have grown past the position since, and the source need not show any more that it has gone back.
 func checkNotBeyondWAL(view *fsm.View, resume *fsm.ResumeChangefeed) error {
 	feed, _ := view.Changefeed(resume.Name)
-	if feed.Status != fsm.ChangefeedIsFailed || feed.Reason != inspection.ReasonBeyondWAL || resume.Force {
+	if feed.Status != fsm.ChangefeedIsFailed || feed.Reason != taskreason.BeyondWAL || resume.Force {
 		return nil
 	}
-	return apierror.TaskFailure(inspection.ReasonBeyondWAL,
+	return apierror.TaskFailure(taskreason.BeyondWAL,
 		"changefeed %s has failed because its source's WAL ended before its position, so resuming it would skip changes", feed.Name).
 		Next("save the rows that only the sink has, and run weir changefeed resume %s --recopy; "+
 			"only if the agents had reached the wrong server, use --force instead", shellword.Quote(feed.Name))

@@ -172,7 +172,8 @@ func (d *pgoutputDecoder) decodeMessage(ctx context.Context, data []byte) (buffe
 		return bufferedLine{}, false, nil
 	}
 	if proof.stop != nil {
-		return bufferedLine{message: &message{stop: proof.stop}, open: d.open, size: messageOverhead}, true, nil
+		line := bufferedLine{message: &message{stop: proof.stop}, open: d.open, size: messageOverhead}
+		return line, true, nil //nolint:nilerr // it stops only the readers that have yet to pass the message
 	}
 	// pgoutput sends no new Relation message for the tables of a renamed schema, so update the cached name here. Buffered
 	// rows still refer to the old message, which must not change.

@@ -58,7 +58,8 @@ func (d *wal2jsonDecoder) decode(ctx context.Context, lsn uint64, data []byte) (
 			return bufferedLine{}, false, err
 		}
 		if proof.stop != nil {
-			return bufferedLine{line: &changelog.Line{}, message: &message{stop: proof.stop}, open: d.sequence.Open, size: lineOverhead}, true, nil
+			line := bufferedLine{line: &changelog.Line{}, message: &message{stop: proof.stop}, open: d.sequence.Open, size: lineOverhead}
+			return line, true, nil //nolint:nilerr // it stops only the readers that have yet to pass the message
 		}
 	}
 	if len(data) == len(wal2jsonMessage) {
