@@ -163,6 +163,14 @@ func (m *ReportPlacements) Code(c *wire.Coder) {
 		wire.Str(c, &r.Reason)
 		wire.Str(c, &r.Detail)
 	})
+	hasNotes := func() bool {
+		return slices.ContainsFunc(m.Reports, func(r PlacementReport) bool { return r.Notes != "" })
+	}
+	wire.TrailingFields(c, hasNotes, func() {
+		for i := range m.Reports {
+			wire.Str(c, &m.Reports[i].Notes)
+		}
+	})
 }
 
 // Code implements [Command].

@@ -140,20 +140,25 @@ func (t *tableTail5) code(c *wire.Coder) {
 	wire.Trailing(c, &t.rest, (*tableIdentityTail).code)
 }
 
-// tableIdentityTail holds the last fields of level 5, and the one that level 7 appends.
+// tableIdentityTail holds the last fields of level 5, and those that levels 7 and 8 append.
 type tableIdentityTail struct {
 	identity Identity
 	cursors  Cursors
+	notes    Notes
 }
 
 func (t *tableIdentityTail) code(c *wire.Coder) {
 	wire.Uint32(c, &t.identity.ID)
 	c.Bool(&t.identity.Named)
 	c.Bool(&t.identity.Displaced)
-	hasCursors := func() bool { return t.cursors != "" }
-	wire.TrailingFields(c, func() bool { return t.identity.Stamp != Stamp{} || hasCursors() }, func() {
+	hasNotes := func() bool { return t.notes != "" }
+	hasWords := func() bool { return t.cursors != "" || hasNotes() }
+	wire.TrailingFields(c, func() bool { return t.identity.Stamp != Stamp{} || hasWords() }, func() {
 		t.identity.Stamp.code(c)
-		wire.TrailingFields(c, hasCursors, func() { wire.Str(c, &t.cursors) })
+		wire.TrailingFields(c, hasWords, func() {
+			wire.Str(c, &t.cursors)
+			wire.TrailingFields(c, hasNotes, func() { wire.Str(c, &t.notes) })
+		})
 	})
 }
 

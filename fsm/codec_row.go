@@ -86,13 +86,13 @@ func (t *Table) code(c *wire.Coder) {
 	c.Bool(&t.Trigger)
 	c.Bool(&t.Dropping)
 	c.Uint64(&t.CreatedAt)
-	shard := shardTail{t.Parked, tableTail5{t.Crashes, t.Descent, tableIdentityTail{t.Identity, t.Cursors}}}
+	shard := shardTail{t.Parked, tableTail5{t.Crashes, t.Descent, tableIdentityTail{t.Identity, t.Cursors, t.Notes}}}
 	tail := tableTail{t.Start, tableTailRest{t.Origin, tableTailLast{t.Difference, shard}}}
 	wire.Trailing(c, &tail, (*tableTail).code)
 	t.Start, t.Origin = tail.start, tail.rest.origin
 	t.Difference, shard = tail.rest.last.difference, tail.rest.last.shard
 	t.Parked, t.Crashes, t.Descent = shard.parked, shard.rest.crashes, shard.rest.descent
-	t.Identity, t.Cursors = shard.rest.rest.identity, shard.rest.rest.cursors
+	t.Identity, t.Cursors, t.Notes = shard.rest.rest.identity, shard.rest.rest.cursors, shard.rest.rest.notes
 }
 
 func (d *Dispatcher) code(c *wire.Coder) {

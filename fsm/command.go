@@ -357,6 +357,8 @@ type PlacementReport struct {
 	Fatal  bool
 	Reason string // stable reason code of a failure, empty for none
 	Detail string // human-readable message
+	// Notes must not be proposed below [Level8].
+	Notes Notes
 }
 
 // ReportPlacements carries a batch of placement reports from one node.

@@ -67,8 +67,8 @@ func (s *State) resumeShards(shards []Table) (unparked int) {
 		if t.IsParked() {
 			unparked++
 		}
-		if t.IsParked() || t.Crashes.Count > 0 {
-			t.Parked, t.Crashes = Parking{}, ShardCrashes{}
+		if hasFailed := t.Crashes.Count > 0 || t.Notes != ""; hasFailed || t.IsParked() {
+			t.Parked, t.Crashes, t.Notes = Parking{}, ShardCrashes{}, ""
 			s.setTable(t)
 		}
 		for _, row := range s.dispatchersOfTable(t.ID) {

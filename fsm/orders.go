@@ -58,6 +58,7 @@ type Work struct {
 	ShardCount   uint32
 	Predecessors Predecessors
 	Cursors      Cursors
+	Notes        Notes
 }
 
 // Orders yields the incarnation's pending orders by dispatcher id: a start for each placement in Starting and a stop for
@@ -103,7 +104,7 @@ func (d *data) workOf(row Dispatcher) Work {
 func shardWork(group *Changefeed, shard *Table) Work {
 	return Work{
 		Group: group.Name, Shard: shard.Name, ShardCount: group.KeysOf(shard).Count, Predecessors: shard.Descent.Predecessors,
-		ChangefeedID: group.ID, Run: group.Run, TableID: shard.ID, Cursors: shard.Cursors,
+		ChangefeedID: group.ID, Run: group.Run, TableID: shard.ID, Cursors: shard.Cursors, Notes: shard.Notes,
 	}
 }
 

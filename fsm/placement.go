@@ -103,6 +103,7 @@ func (s *State) applyPlacementReport(n Node, r *PlacementReport, x entryContext)
 	if r.What == ReportStopped && r.HasPosition && r.Position.Valid() {
 		row.Position = s.stoppedAt(row, r.Position)
 	}
+	s.keepNotes(row, r.Notes)
 	s.placementEnded(row, s.causeOf(r, row.Phase), x)
 	return ReportCounted
 }

@@ -152,6 +152,8 @@ type Table struct {
 	Descent    Descent
 	// Cursors is empty below level 7.
 	Cursors Cursors
+	// Notes is empty below level 8.
+	Notes Notes
 }
 
 // Phase is the state of a dispatcher's placement.

@@ -4,13 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
@@ -121,7 +119,6 @@ func newWorker(ctx context.Context, dialer *groupDialer, handler Handler) (*work
 	w := &worker.Worker{
 		Name: fsm.WorkerName(config.Group, config.Name), Timers: clock.SystemTimers{}, Emptied: make(chan struct{}, 1),
 		Lease: config.Lease, StopGrace: config.StopGrace, MaxWrite: config.MaxWrite, ProgressDeadline: config.ProgressDeadline, Abort: config.Abort,
-		LowestToken: func(ctx context.Context) (uint64, error) { return lowestToken(ctx, dialer.api.Client, config.Group) },
 		Handler: func(ctx context.Context, s *worker.Shard) error {
 			end := dialer.proof.member.Attribute(s.Work().Shard)
 			defer end()
@@ -183,17 +180,4 @@ func logLease(log hclog.Logger, w *worker.Worker, e fence.Edge) {
 	case limit > 0:
 		log.Warn("the lease is renewed; leaving failsafe mode", "node", string(w.Name))
 	}
-}
-
-func lowestToken(ctx context.Context, api *client.Client, group string) (uint64, error) {
-	lowest := uint64(math.MaxUint64)
-	for shard, err := range api.Shards(ctx, &weirv1.ListShardsRequest{Group: group, PageSize: 5000}) {
-		if err != nil {
-			return 0, err
-		}
-		if shard.GetToken() != 0 {
-			lowest = min(lowest, shard.GetToken())
-		}
-	}
-	return lowest, nil
 }

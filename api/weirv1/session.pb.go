@@ -1543,7 +1543,9 @@ type PlacementReport struct {
 	// Optional. It replaces detail.
 	Parts *ErrorParts `protobuf:"bytes,6,opt,name=parts,proto3" json:"parts,omitempty"`
 	// With the reason FENCED: the newer token that the store has. It lets the leader notice that its state has gone back in time.
-	NewerToken    uint64 `protobuf:"varint,7,opt,name=newer_token,json=newerToken,proto3" json:"newer_token,omitempty"`
+	NewerToken uint64 `protobuf:"varint,7,opt,name=newer_token,json=newerToken,proto3" json:"newer_token,omitempty"`
+	// What the next owner of a failed shard should know: words of the form KEY=VALUE. See docs/reference/protocol.md.
+	Notes         string `protobuf:"bytes,8,opt,name=notes,proto3" json:"notes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1625,6 +1627,13 @@ func (x *PlacementReport) GetNewerToken() uint64 {
 		return x.NewerToken
 	}
 	return 0
+}
+
+func (x *PlacementReport) GetNotes() string {
+	if x != nil {
+		return x.Notes
+	}
+	return ""
 }
 
 // Report carries placement reports. The node retransmits them until they are acknowledged.
@@ -2278,7 +2287,9 @@ type Work struct {
 	// */COUNT stands for every shard of that count that shares keys with this one.
 	Predecessors string `protobuf:"bytes,21,opt,name=predecessors,proto3" json:"predecessors,omitempty"`
 	// The cursors that the shard or its predecessors have used, as up to 16 words of the form NAME=ORIGIN. See docs/reference/sql-cursor.md.
-	Cursors       string `protobuf:"bytes,22,opt,name=cursors,proto3" json:"cursors,omitempty"`
+	Cursors string `protobuf:"bytes,22,opt,name=cursors,proto3" json:"cursors,omitempty"`
+	// The notes in the final report of the shard's last owner, from feature level 8 on.
+	Notes         string `protobuf:"bytes,23,opt,name=notes,proto3" json:"notes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2463,6 +2474,13 @@ func (x *Work) GetPredecessors() string {
 func (x *Work) GetCursors() string {
 	if x != nil {
 		return x.Cursors
+	}
+	return ""
+}
+
+func (x *Work) GetNotes() string {
+	if x != nil {
+		return x.Notes
 	}
 	return ""
 }
@@ -3570,7 +3588,7 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\tUnreached\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x16\n" +
-	"\x06detail\x18\x03 \x01(\tR\x06detail\"\x86\x02\n" +
+	"\x06detail\x18\x03 \x01(\tR\x06detail\"\x9c\x02\n" +
 	"\x0fPlacementReport\x128\n" +
 	"\tplacement\x18\x01 \x01(\v2\x1a.weir.v1.PlacementPositionR\tplacement\x12'\n" +
 	"\x04what\x18\x02 \x01(\x0e2\x13.weir.v1.ReportKindR\x04what\x12\x16\n" +
@@ -3579,7 +3597,8 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\x05fatal\x18\x05 \x01(\bR\x05fatal\x12)\n" +
 	"\x05parts\x18\x06 \x01(\v2\x13.weir.v1.ErrorPartsR\x05parts\x12\x1f\n" +
 	"\vnewer_token\x18\a \x01(\x04R\n" +
-	"newerToken\"<\n" +
+	"newerToken\x12\x14\n" +
+	"\x05notes\x18\b \x01(\tR\x05notes\"<\n" +
 	"\x06Report\x122\n" +
 	"\areports\x18\x01 \x03(\v2\x18.weir.v1.PlacementReportR\areports\"<\n" +
 	"\x04Pair\x12\x1e\n" +
@@ -3626,7 +3645,7 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"elapsed_ns\x18\x04 \x01(\x04R\telapsedNs\x12!\n" +
 	"\fhanding_over\x18\x05 \x01(\bR\vhandingOver\x12*\n" +
 	"\x11next_heartbeat_ms\x18\x06 \x01(\rR\x0fnextHeartbeatMs\x12!\n" +
-	"\fmembers_hash\x18\a \x01(\x06R\vmembersHash\"\xbe\x05\n" +
+	"\fmembers_hash\x18\a \x01(\x06R\vmembersHash\"\xd4\x05\n" +
 	"\x04Work\x12\x1e\n" +
 	"\n" +
 	"changefeed\x18\x01 \x01(\tR\n" +
@@ -3654,7 +3673,8 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"shardCount\x12\x1b\n" +
 	"\tsource_id\x18\x14 \x01(\rR\bsourceId\x12\"\n" +
 	"\fpredecessors\x18\x15 \x01(\tR\fpredecessors\x12\x18\n" +
-	"\acursors\x18\x16 \x01(\tR\acursors\"\xa4\x01\n" +
+	"\acursors\x18\x16 \x01(\tR\acursors\x12\x14\n" +
+	"\x05notes\x18\x17 \x01(\tR\x05notes\"\xa4\x01\n" +
 	"\x05Order\x12&\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x12.weir.v1.OrderKindR\x04kind\x12\x1e\n" +
 	"\n" +

@@ -42,7 +42,7 @@ const reportOverhead = 64
 func (b *inbox) take() []fsm.PlacementReport {
 	n, size := 0, 0
 	for n < len(b.queue) && n < reportsPerEntry {
-		size += reportOverhead + len(b.queue[n].Reason) + len(b.queue[n].Detail)
+		size += reportOverhead + len(b.queue[n].Reason) + len(b.queue[n].Detail) + len(b.queue[n].Notes)
 		if n > 0 && size > reportBytes {
 			break
 		}
@@ -102,6 +102,9 @@ func (r *leaderTerm) processReports(ctx context.Context, k *nodeSession, batch [
 			// The node is shutting down. Note that before the report is applied, or the scheduler could place the dispatcher
 			// on the same node again.
 			k.peer.leaving.Store(true)
+		}
+		if view.Meta().Level < fsm.Level8 { // an older server could not decode them
+			rep.Notes = ""
 		}
 		result := view.ReportAnswer(k.inc, rep)
 		if result == fsm.ReportCounted {

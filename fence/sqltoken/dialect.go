@@ -1,7 +1,5 @@
 package sqltoken
 
-import "strings"
-
 // Dialect holds the database-specific SQL of the guard. Obtain one from [SQLite], [PostgreSQL] or [MySQL].
 type Dialect struct {
 	// Name is the database's name, for messages.
@@ -21,8 +19,6 @@ type Dialect struct {
 	// Schema creates the guard's tables if they do not exist.
 	Schema []string
 
-	// tables replaces FenceTable in every statement, unless it is empty; see InTables.
-	tables string
 	// schemaOutsideTx is set if the tables and the lock row must be created before the claim's transaction.
 	schemaOutsideTx bool
 	// maxKey is the maximum key length in bytes, or 0 for no limit.
@@ -46,23 +42,6 @@ const (
 	// LockTable holds one row per downstream table. Locking that row serializes the table's claims.
 	LockTable = "weir_fence_lock"
 )
-
-// InTables returns a dialect whose guards keep their fence rows in the table name, and their lock rows in name_lock. Such guards
-// are independent of the sinks in the same database. The name is used as an SQL identifier without quoting. [Prove] supports only
-// the default tables.
-func (d Dialect) InTables(name string) Dialect {
-	d.tables = name
-	d.advance = d.renameTables(d.advance)
-	return d
-}
-
-// renameTables adapts a statement that names the default tables. FenceTable is a prefix of LockTable, so one replacement covers both.
-func (d Dialect) renameTables(statement string) string {
-	if d.tables == "" {
-		return statement
-	}
-	return strings.ReplaceAll(statement, FenceTable, d.tables)
-}
 
 // SQLite returns the SQLite dialect. BEGIN IMMEDIATE excludes all other writers, across processes, so row locks are not
 // needed. Connections must set a busy timeout to wait for each other. The transaction of a stalled process can only be

@@ -81,6 +81,6 @@ func mysqlHolders(ctx context.Context, conn *sql.Conn, w blockedClaim) ([]int64,
 	if _, err := conn.ExecContext(ctx, "SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED"); err != nil { // next statement only
 		return nil, err
 	}
-	return queryInts(ctx, conn, "SELECT backend FROM "+w.fenceTable+" WHERE table_name = ? AND start_key = ? AND backend > 0",
+	return queryInts(ctx, conn, "SELECT backend FROM "+FenceTable+" WHERE table_name = ? AND start_key = ? AND backend > 0",
 		w.table, []byte(w.start))
 }

@@ -22,7 +22,7 @@ type store struct {
 func (s store) sql(query string) string {
 	var b strings.Builder
 	n := 0
-	for _, part := range strings.SplitAfter(s.dialect.renameTables(query), "?") {
+	for _, part := range strings.SplitAfter(query, "?") {
 		if head, ok := strings.CutSuffix(part, "?"); ok {
 			n++
 			part = head + s.dialect.Placeholder(n)

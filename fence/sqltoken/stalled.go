@@ -23,7 +23,6 @@ type blocking struct {
 type blockedClaim struct {
 	session      int64
 	table, start string
-	fenceTable   string
 }
 
 // BlockedError reports that a claim could not terminate the transaction of an older owner.
@@ -93,7 +92,6 @@ func (g *Guard) terminateHolders(ctx context.Context, b *blocking, claim blocked
 		return false, fmt.Errorf("connect to terminate a stalled session: %w", err)
 	}
 	defer func() { _ = conn.Close() }()
-	claim.fenceTable = g.cfg.Dialect.renameTables(FenceTable)
 	blocked := &BlockedError{Table: g.cfg.Table, Grant: b.grant}
 	blocked.Sessions, err = b.holders(ctx, conn, claim)
 	if err != nil {

@@ -19,10 +19,10 @@ import (
 
 // Every golden file in this package holds what a release has written, so no flag rewrites one.
 
-// fill sets every field of v to a value derived from n. It leaves out the fields that levels 4 and 5 append to released commands.
+// fill sets every field of v to a value derived from n. It leaves out the fields that later levels append to released commands.
 func fill(v reflect.Value, n *uint64) {
 	switch v.Interface().(type) {
-	case fsm.Scope, fsm.PlacementRules, fsm.NodeSettings, fsm.SchedulingPolicy, []fsm.TableTrace:
+	case fsm.Scope, fsm.PlacementRules, fsm.NodeSettings, fsm.SchedulingPolicy, []fsm.TableTrace, fsm.Notes:
 		return
 	}
 	*n++
@@ -95,6 +95,15 @@ func TestTheEvidenceOfAnExitIsEncoded(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, exit, e.Proposals[0].Command)
 	}
+}
+
+func TestTheNotesOfAReportAreEncoded(t *testing.T) {
+	reports := &fsm.ReportPlacements{Node: "g/w", Reports: []fsm.PlacementReport{{Reason: "A"}, {Reason: "B", Notes: "0a=1.0.7"}}}
+	raw, err := logcodec.AppendEntry(nil, []fsm.Proposal{proposalOf(reports)})
+	require.NoError(t, err)
+	e, err := logcodec.DecodeEntry(9, 3, raw)
+	require.NoError(t, err)
+	require.Equal(t, reports, e.Proposals[0].Command)
 }
 
 // Pins the encoding of every command.

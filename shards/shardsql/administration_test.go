@@ -184,14 +184,14 @@ func TestTheFunctionsFitTheirDatabase(t *testing.T) {
 	each(t, []target{postgres15}, func(t *testing.T, r *rig) {
 		stale, owned := r.twoOwners(3)
 		require.NoError(t, r.write(r.db, owned[0]))
-		r.exec("DROP FUNCTION weir_shard_hold, weir_shard_hold_v2, weir_shard_exclude CASCADE")
+		r.exec("DROP FUNCTION weir_shard_hold_v2, weir_shard_exclude CASCADE")
 		temporary := r.as("temporary")
 		r.exec("CREATE ROLE owner_" + r.at.Name + " ROLE " + temporary.at.User + "; GRANT CREATE ON SCHEMA public TO owner_" + r.at.Name)
 		r.exec("ALTER TABLE weir_shard_fence OWNER TO owner_" + r.at.Name)
 		require.NoError(t, r.write(temporary.pool(1), owned[0]))
 		require.Equal(t, 3, r.number("SELECT count(*) FROM pg_proc WHERE proowner = 'owner_"+r.at.Name+"'::regrole"))
 
-		for _, function := range []string{"weir_shard_hold", "weir_shard_hold_v2", "weir_shard_exclude"} {
+		for _, function := range []string{"weir_shard_hold_v2", "weir_shard_exclude"} {
 			r.exec("ALTER FUNCTION " + function + " SET search_path = ''")
 		}
 		_, resume := r.pauseInTx(stale[1])

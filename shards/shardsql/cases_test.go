@@ -61,7 +61,6 @@ var fenceCases = []fenceCase{
 	{name: "claim and new count", newCount: true},
 	{name: "takeover from Go", where: inPython, stale: &standard, event: statements()},
 	{name: "takeover by Go", where: inPython, successor: &standard, event: statements()},
-	{name: "takeover from 0.3.0", stale: &release030, event: statements()},
 
 	// A wrapped connection may send the hold with the first statement.
 	{name: "first an argument", where: isWrapped, first: calls("argument"), event: statements()},

@@ -71,16 +71,13 @@ func (c *claim) complete(ctx context.Context, l *link) error {
 	owner := &sqlfence.Owner{
 		Keys: sqlfence.Keys{Shard: work.Shard, Modulus: uint64(work.ShardCount)}, Token: uint64(c.shard.Epoch()), Dialect: l.dialect(),
 		Cluster: c.shard.Incarnation().Cluster, Group: work.Group, Worker: string(c.shard.Worker().Name),
-		ForbidDDL: c.shard.Worker().ForbidDDL,
+		ForbidDDL: c.shard.Worker().ForbidDDL, Notes: c.shard.Notes(),
 	}
 	type slotsKey struct{}
 	owner.Slots, _ = loadOrCreate(c.shard.Claims(), slotsKey{}, func() *sqlfence.Slots { return &sqlfence.Slots{} })
-	failed, _ := c.shard.Notes().Load(l.db)
-	owner.Failed, _ = failed.(*sqlfence.Trace)
 	if err := c.persist(ctx, l, owner); err != nil {
 		return fmt.Errorf("claim shard %q: %w", work.Shard, err)
 	}
-	c.shard.Notes().Store(l.db, owner.Trace())
 	c.shard.NoteClaim()
 	c.owner.Store(owner)
 	c.shard.ClearStall(c)
@@ -89,20 +86,14 @@ func (c *claim) complete(ctx context.Context, l *link) error {
 
 // persist repeats the claim until nothing blocks it. It holds no connection while it waits.
 func (c *claim) persist(ctx context.Context, l *link, owner *sqlfence.Owner) error {
-	sweep := l.sweepOf(c.shard)
 	pause := backoff{timers: c.shard.Worker().Timers, limit: 500 * time.Millisecond}
 	for deadline := c.age() + claimTimeout; ; {
-		blocker, err := c.try(ctx, l, owner, sweep)
+		blocker, err := c.try(ctx, l, owner)
 		if blocker == "" && err == nil {
 			return nil
 		}
 		l.releaseAfter(err)
 		switch {
-		case errors.Is(err, errNeedFloor):
-			if err := sweep.fetchFloor(ctx, c.shard); err != nil {
-				return err
-			}
-			continue
 		case l.dialect().Classify(err) == sqlfence.Conflict:
 			blocker = fmt.Sprintf("another process holds a lock on %s (%v); resume or stop that process", sqlfence.Table, err)
 		case err != nil:
@@ -121,7 +112,7 @@ func (c *claim) persist(ctx context.Context, l *link, owner *sqlfence.Owner) err
 }
 
 // try works on the claim with one connection, and describes what still blocks it.
-func (c *claim) try(ctx context.Context, l *link, owner *sqlfence.Owner, sweep *sweep) (blocker string, err error) {
+func (c *claim) try(ctx context.Context, l *link, owner *sqlfence.Owner) (blocker string, err error) {
 	if l.db.Stats().MaxOpenConnections == 0 {
 		if err := l.claims.acquire(ctx); err != nil {
 			return "", err
@@ -133,7 +124,7 @@ func (c *claim) try(ctx context.Context, l *link, owner *sqlfence.Owner, sweep *
 	}
 	err = owner.WithClaimer(ctx, l.conn, func(claimer sqlfence.Claimer) error {
 		for until := c.age() + keepConnection; ; {
-			found, err := c.step(ctx, claimer, sweep)
+			found, err := c.step(ctx, claimer)
 			blocker = found.Description
 			if err == nil && blocker == "" {
 				return c.prepareHolds(ctx, l, claimer)
@@ -157,14 +148,11 @@ func (c *claim) prepareHolds(ctx context.Context, l *link, claimer sqlfence.Clai
 }
 
 // step returns the zero Blocker once the claim is complete.
-func (c *claim) step(ctx context.Context, claimer sqlfence.Claimer, sweep *sweep) (blocker sqlfence.Blocker, err error) {
+func (c *claim) step(ctx context.Context, claimer sqlfence.Claimer) (blocker sqlfence.Blocker, err error) {
 	if err := c.shard.Check(); err != nil {
 		return blocker, err
 	}
 	locked, err := claimer.Claim(ctx)
-	if err == nil && len(locked) == 0 {
-		locked, err = sweep.advance(ctx, claimer, c.shard)
-	}
 	if err != nil || len(locked) == 0 {
 		return blocker, err
 	}
@@ -204,7 +192,6 @@ func loseIfRejected(shard *worker.Shard, err error) error {
 	default:
 		found := fsm.Epoch(rejected.By.Token)
 		shard.Worker().Node.ObserveGeneration(found.Generation())
-		// Leaders up to release 0.3.0 parse the newer token from this wording.
 		detail := fmt.Sprintf("the database rejected token %v: token %v#0 of %q is newer", shard.Epoch(), found, rejected.By.Worker)
 		return shard.LoseBy(&worker.LostError{Reason: "FENCED", Detail: detail, NewerToken: found})
 	}

@@ -81,10 +81,9 @@ func (r *rig) standardTx(tx *sql.Tx, s *shards.Shard) fencedTx {
 }
 
 var (
-	standard   = client{driver: "go", layer: "sql", open: openStandard}
-	adapter    = client{driver: "go", layer: "adapt", open: openAdapter}
-	nativePgx  = client{driver: "go", layer: "pgx", open: openPgx}
-	release030 = client{driver: "go", layer: "0.3.0", open: openRelease030}
+	standard  = client{driver: "go", layer: "sql", open: openStandard}
+	adapter   = client{driver: "go", layer: "adapt", open: openAdapter}
+	nativePgx = client{driver: "go", layer: "pgx", open: openPgx}
 )
 
 func (r *rig) pausable(reach func(string)) *sql.DB {
@@ -179,22 +178,7 @@ func inPool[T any](r *rig, pool *shardsql.Pool[T], view func(T, *shards.Shard) f
 	}
 }
 
-// openRelease030 uses a new connection for each transaction. On MySQL, a successor could not identify it otherwise.
-func openRelease030(r *rig, reach func(string)) transactor {
-	db := r.pausable(reach)
-	db.SetMaxIdleConns(0)
-	claims := r.pool(2) // a blocked claim needs both
-	owners := map[*shards.Shard]oldOwner{}
-	return func(s *shards.Shard, fn func(fencedTx)) error {
-		if _, claimed := owners[s]; !claimed {
-			owners[s] = oldOwner{db: db, guard: r.claimAsOldRelease(claims, s).guard}
-		}
-		return owners[s].tx(func(tx *sql.Tx) error {
-			fn(r.standardTx(tx, s))
-			return nil
-		})
-	}
-}
+func nothing(*sql.Tx) error { return nil }
 
 // write commits one row, and calls then before the commit.
 func (run transactor) write(s *shards.Shard, then func()) error {

@@ -4,7 +4,6 @@ package shardsql_test
 
 import (
 	"slices"
-	"sync"
 	"testing"
 )
 
@@ -85,21 +84,3 @@ func TestEverySetupOfIsolation(t *testing.T) {
 }
 
 func TestEverySetupOfReleases(t *testing.T) { pairReleases(t, slices.Concat(servers, variations())...) }
-
-func TestEverySetupOfParallelOwnersBeforeRelease030(t *testing.T) {
-	python := newPythonPackage(t, repository).client("pymysql", "cursor")
-	var running sync.WaitGroup // the cases mostly wait
-	for _, on := range variations() {
-		for _, own := range on.ownClients(python) {
-			if !on.isMySQL() {
-				continue
-			}
-			running.Go(func() {
-				t.Run(on.name+"-"+own.driver, func(t *testing.T) {
-					checkCase(t, setup{on.outwaitedByRelease030(), own}, fenceCase{successor: &release030, event: statements()})
-				})
-			})
-		}
-	}
-	running.Wait()
-}

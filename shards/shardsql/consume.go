@@ -59,15 +59,6 @@ func (p *Pool[T]) Consume(
 	c := &consumer[T]{pool: p, shard: s, name: name, fn: fn, options: options}
 	c.lookout = lookout{shard: shard, cursor: name, events: sqlfence.Events(events), db: p.db, connect: c.onConnection}
 	defer c.lookout.endWait()
-	type noteKey struct {
-		db   *sql.DB
-		name string
-	}
-	if earlier, ok := shard.Notes().Load(noteKey{p.db, name}); ok { // a restore since an earlier call must not go unnoticed
-		c.rows, _ = earlier.(*sqlfence.Cursor)
-		c.moved = true
-	}
-	defer func() { shard.Notes().Store(noteKey{p.db, name}, c.rows) }()
 	return repeat(ctx, s, options, c.step)
 }
 
@@ -111,7 +102,7 @@ func (c *consumer[T]) step(ctx context.Context) (busy bool, err error) {
 		return false, err
 	}
 	if cursor.advanced() {
-		c.rows.Stored = cursor.last
+		c.rows.Committed(cursor.last)
 		c.shard.AddLoad(cursor.taken)
 	}
 	beganToWait, err := c.lookout.noteBatch(cursor)
@@ -137,9 +128,6 @@ func (c *consumer[T]) open(ctx context.Context) error {
 		// A group may start afresh at another kind of database, so the cluster compares only cursors of one kind.
 		listed := owner.Dialect.String() + "." + c.name
 		rows, err := owner.OpenCursor(ctx, conn, c.name, shard.CursorOrigin(listed))
-		if err == nil {
-			err = rows.CheckRestore(c.rows)
-		}
 		if err != nil {
 			return loseIfRejected(shard, err)
 		}

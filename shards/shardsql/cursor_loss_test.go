@@ -43,7 +43,7 @@ func TestALostCursorIsAnErrorUntilItIsStartedAgainOnPurpose(t *testing.T) {
 		require.ErrorContains(t, r.consumeUpTo(10, first), "SHARD_CURSOR_LOST")
 		r.resumeParked(first, nextOfFirst)
 		depose()
-		for _, table := range []string{"weir_shard_cursor", "weir_shard_fence", "weir_shard_fence_lock"} {
+		for _, table := range []string{"weir_shard_cursor", "weir_shard_fence"} {
 			r.exec("DROP TABLE " + table)
 		}
 		next, _ := r.worker("new", 1)

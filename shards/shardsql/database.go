@@ -23,7 +23,6 @@ type database struct {
 	// writer queues the shards at SQLite. It has one writer, and its busy handler polls, so shards that competed for the lock could
 	// starve each other.
 	writer semaphore
-	sweeps sync.Map    // from groupID to *sweep
 	warned atomic.Bool // of missing functions
 
 	horizons sync.Map // from sqlfence.Events to *sqlfence.Horizons

@@ -3,16 +3,12 @@
 package shardsql_test
 
 import (
-	"context"
-	"database/sql"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/shards"
-	"github.com/weir-project/weir/shards/shardsql"
 )
 
 // withIsolation returns the target with another default isolation level.
@@ -50,26 +46,20 @@ func (on target) pythonDriver() string {
 	return "psycopg2"
 }
 
-// pairReleases lets each release take over from both languages, and the other way round. The Python packages stand for releases 0.4.0
-// to 0.6.0, whose Go packages send the same statements.
+// pairReleases lets each release take over from both languages, and the other way round. The Python packages stand for their releases,
+// whose Go packages send the same statements. Release 0.5.0 also leaves the functions that a database may still have.
 func pairReleases(t *testing.T, list ...target) {
-	current, python040, python050 := newPythonPackage(t, repository), releasedPythonPackage(t, "0.4.0"), releasedPythonPackage(t, "0.5.0")
+	current, python050 := newPythonPackage(t, repository), releasedPythonPackage(t, "0.5.0")
 	python060 := releasedPythonPackage(t, "0.6.0")
 	for _, on := range list {
 		release060 := python060.client(on.pythonDriver(), "cursor")
-		release040, release050 := python040.client(on.pythonDriver(), "cursor"), python050.client(on.pythonDriver(), "cursor")
+		release050 := python050.client(on.pythonDriver(), "cursor")
 		for _, own := range on.ownClients(current.client(on.pythonDriver(), "cursor")) {
 			pair(t, setup{on, own}, []fenceCase{
-				{name: "from 0.3.0", stale: &release030},
-				{name: "by 0.3.0", successor: &release030, where: func(s setup) bool { return !s.isMySQL() }}, // see outwaitedByRelease030
-				{name: "from 0.4.0", stale: &release040},
-				{name: "by 0.4.0", successor: &release040},
-				{name: "by 0.4.0 with a new count", successor: &release040, newCount: true},
 				{name: "from 0.5.0", stale: &release050, installer: &release050},
 				{name: "by 0.5.0", successor: &release050, installer: &release050},
 				{name: "from 0.6.0", stale: &release060},
 				{name: "by 0.6.0", successor: &release060},
-				{name: "from 0.5.0 with a replaced table", where: setup.isPostgres, stale: &release050, installer: &release050, before: replaceTable},
 			})
 			pair(t, setup{on.withoutDDL(), own}, []fenceCase{ // so the functions remain those of 0.5.0
 				{name: "from 0.5.0", where: setup.isPostgres, stale: &release050, installer: &release050},
@@ -115,30 +105,4 @@ func (r *rig) installFunctions(s *shards.Shard, old, current client) {
 func TestReleasesExcludeEachOther(t *testing.T) {
 	t.Parallel()
 	pairReleases(t, postgres15, mariadb.inParallel(), mariadb.withXA())
-}
-
-// outwaitedByRelease030 sets the shortest idle timeout that parallel transactions have. They do not write their session to the owner row,
-// so a claim of release 0.3.0 cannot terminate them.
-func (on target) outwaitedByRelease030() target {
-	on.idleTimeout = 2 * time.Second
-	return on
-}
-
-// Each pause costs an idle timeout, so only the nightly run pauses everywhere.
-func TestRelease030TakesOverFromParallelTransactions(t *testing.T) {
-	parallel := []target{mysql8.outwaitedByRelease030(), mariadb.outwaitedByRelease030()}
-	each(t, parallel, func(t *testing.T, r *rig) {
-		stale, owned := r.twoOwners(1)
-		db := r.pool(2)
-		run := func(fn func(*sql.Tx) error) error {
-			return shardsql.Do(t.Context(), db, stale[0], func(_ context.Context, tx *sql.Tx) error { return fn(tx) }, r.options()...)
-		}
-		_, resumeFirst := r.pauseIn(stale[0], run)
-		_, resumeSecond := r.pauseIn(stale[0], run)
-		require.NoError(t, r.claimAsOldRelease(r.db, owned[0]).tx(func(tx *sql.Tx) error { return insert(tx, owned[0]) }))
-		require.Error(t, resumeFirst())
-		require.Error(t, resumeSecond())
-		require.ErrorIs(t, run(nothing), shards.ErrNotOwner)
-		require.Equal(t, 1, r.writes())
-	})
 }

@@ -72,7 +72,7 @@ func TestALostClaimParksTheShardOnlyAfterARestore(t *testing.T) {
 	})
 }
 
-// The restore makes the handler fail, and has replaced Weir's tables before the retry.
+// The restore makes the handler fail, and has replaced Weir's tables before the retry, which runs on another worker.
 func TestARestoreBetweenTwoAttemptsParksTheShard(t *testing.T) {
 	for name, c := range map[string]struct {
 		rewind, table string
@@ -84,12 +84,15 @@ func TestARestoreBetweenTwoAttemptsParksTheShard(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			each(t, restorable, func(t *testing.T, r *rig) {
-				next, _ := r.worker("w", 1)
+				next, depose := r.worker("w", 1)
 				s := next()
 				require.NoError(t, r.consumeUpTo(5, s))
 				r.exec(c.rewind)
 				r.replaceByCopy(c.table)
 				require.Error(t, (*worker.Shard)(s).Lose("HANDLER_FAILED", "the table of events is missing"))
+				next() // this retry is lost with its worker before it has used the database
+				depose()
+				next, _ = r.worker("other", 1)
 				s = next()
 				if c.parks {
 					require.ErrorContains(t, r.consumeUpTo(10, s), "SHARD_TABLE_REPLACED")

@@ -109,7 +109,7 @@ func fromOrder(o fsm.Order) *weirv1.Order {
 			Span: FromSpan(w.Span), Start: FromPosition(w.Start), ChangefeedId: uint64(w.ChangefeedID), Trigger: w.Trigger,
 			SyncPointEvery: w.SyncPointEvery, SyncPointAfter: FromPosition(w.SyncPointAfter),
 			Group: w.Group, Shard: w.Shard, ShardCount: w.ShardCount, Predecessors: string(w.Predecessors), SourceId: uint32(w.SourceID),
-			Cursors: string(w.Cursors),
+			Cursors: string(w.Cursors), Notes: string(w.Notes),
 		}
 		if w.Written {
 			out.Work.Origin = FromPosition(w.Origin)
@@ -148,7 +148,7 @@ func toOrder(o *weirv1.Order) (fsm.Order, error) {
 		Span: ToSpan(w.GetSpan()), Start: start, ChangefeedID: fsm.ChangefeedID(w.GetChangefeedId()), Trigger: w.GetTrigger(),
 		SyncPointEvery: w.GetSyncPointEvery(), SyncPointAfter: after, Written: w.GetOrigin() != nil, Origin: origin,
 		Group: w.GetGroup(), Shard: w.GetShard(), ShardCount: w.GetShardCount(), SourceID: fsm.SourceID(w.GetSourceId()),
-		Predecessors: fsm.Predecessors(w.GetPredecessors()), Cursors: fsm.Cursors(w.GetCursors()),
+		Predecessors: fsm.Predecessors(w.GetPredecessors()), Cursors: fsm.Cursors(w.GetCursors()), Notes: fsm.Notes(w.GetNotes()),
 	}
 	return out, errors.Join(err, afterErr, originErr)
 }

@@ -121,7 +121,7 @@ func fromReports(m *session.Report) *weirv1.Report {
 		failure := m.Failures[session.Pair{Dispatcher: r.Dispatcher, Epoch: r.Epoch}]
 		return &weirv1.PlacementReport{
 			Placement: FromStopped(r.PlacementPosition), What: weirv1.ReportKind(r.What), Reason: r.Reason, Detail: r.Detail,
-			Fatal: r.Fatal, Parts: FromParts(failure.Parts), NewerToken: uint64(failure.NewerToken),
+			Fatal: r.Fatal, Parts: FromParts(failure.Parts), NewerToken: uint64(failure.NewerToken), Notes: string(r.Notes),
 		}
 	})}
 }
@@ -144,6 +144,7 @@ func toReport(r *weirv1.PlacementReport) (fsm.PlacementReport, error) {
 	at, err := ToStopped(r.GetPlacement())
 	return fsm.PlacementReport{
 		PlacementPosition: at, What: kind, Reason: r.GetReason(), Detail: r.GetDetail(), Fatal: r.GetFatal(),
+		Notes: fsm.Notes(r.GetNotes()).Storable(),
 	}, err
 }
 

@@ -113,7 +113,7 @@ func (p *Placement) run() {
 func (f FinalReport) placementReport(pair session.Pair, ran bool) fsm.PlacementReport {
 	r := fsm.PlacementReport{
 		PlacementPosition: fsm.PlacementPosition{Dispatcher: pair.Dispatcher, Epoch: pair.Epoch},
-		What:              fsm.ReportStopped, Reason: f.Reason, Detail: TruncateDetail(f.Detail), Fatal: f.Fatal,
+		What:              fsm.ReportStopped, Reason: f.Reason, Detail: TruncateDetail(f.Detail), Fatal: f.Fatal, Notes: f.Notes,
 	}
 	if !ran && f.Reason != "" {
 		r.What = fsm.ReportStartFailed

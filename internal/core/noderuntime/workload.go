@@ -65,6 +65,8 @@ type FinalReport struct {
 	Failure session.Failure
 	// Fatal means that placing the dispatcher again would not help.
 	Fatal bool
+	// Notes is for the next owner of a shard.
+	Notes fsm.Notes
 	// LostData means that the cluster must learn of the failure even in a shutdown, in which a Goodbye would replace the report.
 	LostData bool
 	// Position is where a successor should continue. It is reported only if HasPosition is set.

@@ -91,13 +91,17 @@ def django_alias(driver, address, **options):
     return alias
 
 
-def made_up_shard(group, token, name="0", count=2, cluster="c", lowest=0, forbid_ddl=False):
+def made_up_shard(group, token, name="0", count=2, cluster="c", forbid_ddl=False):
     """Returns a shard whose lease stays valid, so that only the database can reject a stale owner."""
     period = Period()
     period.deadline = now() + 600
-    newer = {"forbid_ddl": True} if forbid_ddl else {}  # than the released packages
-    tenure = Tenure(cluster, f"{group}/w{token}", 10, 0, None, lambda: None, lambda: lowest, **newer)
-    return Shard(Work(group=group, shard=name, shard_count=count), token, Ownership(tenure, period, 1))
+    optional = {"forbid_ddl": True} if forbid_ddl else {}
+    if "lowest_token" in Tenure.__annotations__:  # in the released packages
+        tenure = Tenure(cluster, f"{group}/w{token}", 10, 0, None, lambda: None, lambda: 0, **optional)
+        ownership = Ownership(tenure, period, 1)
+    else:
+        ownership = Ownership(Tenure(cluster, f"{group}/w{token}", 10, 0, None, lambda: None, **optional), period)
+    return Shard(Work(group=group, shard=name, shard_count=count), token, ownership)
 
 
 def health_of(shard):

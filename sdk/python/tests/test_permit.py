@@ -14,7 +14,7 @@ class Owner:
     def __init__(self):
         self.time = 0
         self.lease = _lease.Lease(10, 60)
-        ownership = Ownership(Tenure("c", "g/w", 10, 1, None, lambda: None, lambda: 0), self.lease.period, 1)
+        ownership = Ownership(Tenure("c", "g/w", 10, 1, None, lambda: None), self.lease.period)
         self.permit = ownership.permit
         self.shard = Shard(Work(group="g", shard="a"), 1, ownership)
 

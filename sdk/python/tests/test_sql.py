@@ -51,15 +51,6 @@ def test_a_claim_fences_the_overlapping_shards_of_other_counts(store):
     assert store.values() == [1, 2, 3, 4]
 
 
-def test_rows_of_the_release_without_counts_are_revoked_below_the_lowest_token(store):
-    for token in (1, 5):
-        store.write(store.shard(token, str(token), 8), token)
-    store.plain(f"UPDATE weir_shard_fence SET run = 0 WHERE changefeed = '{store.group}'")
-    store.db = weir.sql.Database(store.connect)
-    store.write(store.shard(9, "0", 8, lowest=4), 9)
-    assert store.plain(f"SELECT epoch FROM weir_shard_fence WHERE changefeed = '{store.group}' AND claim = 1") == [1]
-
-
 def test_nothing_commits_after_an_error_or_a_lapse(store):
     shard = store.shard(1)
     with pytest.raises(KeyError), store.db.transaction(shard) as cursor:

@@ -231,7 +231,7 @@ def test_the_cluster_remembers_a_cursor_beyond_its_tables_and_workers(store, wei
     eventually(lambda: weir_cluster.owner(store.group, "0"))
     eventually(lambda: "sqlite.c=" in str(weir_cluster.command("group", "shards", store.group)))
     first.stop()
-    for table in ("weir_shard_cursor", "weir_shard_fence", "weir_shard_fence_lock"):
+    for table in ("weir_shard_cursor", "weir_shard_fence"):
         store.plain(f"DROP TABLE {table}")
     weir_cluster.start(handler, store.group, count=1)
     eventually(lambda: weir_cluster.command("group", "shards", store.group)["shards"][0]["parked"])

@@ -27,9 +27,9 @@ func (o *Owner) WithClaimer(ctx context.Context, conn *sql.Conn, fn func(Claimer
 }
 
 // Claim advances the claim as far as it can without waiting. If it returns neither rows nor an error, no earlier owner of any of the keys
-// can commit, provided that its count is known; see [Claimer.RevokeUnknown]. Otherwise transactions have locked those rows.
+// can commit. Otherwise transactions have locked those rows.
 func (c Claimer) Claim(ctx context.Context) (locked []Row, err error) {
-	if err := c.store.checkFailed(ctx); err != nil {
+	if err := c.store.checkEarlierClaim(ctx); err != nil {
 		return nil, err
 	}
 	for range maxSteps {
@@ -55,7 +55,7 @@ func (c Claimer) Claim(ctx context.Context) (locked []Row, err error) {
 
 // Explain says why a hold has failed with an error for which [Owner.MayHaveLostClaim] is true.
 func (c Claimer) Explain(ctx context.Context, hold error) error {
-	if err := c.store.checkSame(ctx, Table, c.store.table); err != nil { // first, because the survey would create a missing table
+	if err := c.store.checkSame(ctx, c.store.table); err != nil { // first, because the survey would create a missing table
 		return err
 	}
 	if !errors.Is(hold, ErrNotHeld) {
@@ -70,32 +70,6 @@ func (c Claimer) Explain(ctx context.Context, hold error) error {
 	default:
 		return ErrNotHeld
 	}
-}
-
-// Unknown returns some of the owner rows below a token that release 0.3.0 has written, and that are not revoked. They do not say
-// which keys their owners have.
-func (c Claimer) Unknown(ctx context.Context, below uint64) ([]Row, error) {
-	s := c.store
-	return s.read(ctx, s.hasPrefix(s.ownerRow(""))+" AND "+s.revocable(unknownLayout, below)+" LIMIT "+decimal(batch))
-}
-
-// RevokeUnknown revokes all rows of [Claimer.Unknown], or returns those that are locked. No current owner may be below the token.
-func (c Claimer) RevokeUnknown(ctx context.Context, below uint64) (locked []Row, err error) {
-	for range maxSteps {
-		rows, err := c.Unknown(ctx, below)
-		if err != nil || len(rows) == 0 {
-			return nil, err
-		}
-		names := make([]string, len(rows))
-		for i, r := range rows {
-			names[i] = r.Name
-		}
-		locked, err = c.store.update(ctx, names, c.store.revocable(unknownLayout, below), revokeAssignment)
-		if len(locked) > 0 || err != nil {
-			return locked, err
-		}
-	}
-	return nil, errNoProgress
 }
 
 // survey holds the rows that concern an owner. A missing row has only a name.
@@ -150,17 +124,13 @@ func (o *Owner) rejection(rows []Row) error {
 	return nil
 }
 
-// readOrCreate creates the tables only on demand, so that an account without that privilege can use existing ones.
+// readOrCreate creates the table only on demand, so that an account without that privilege can use an existing one.
 func (s store) readOrCreate(ctx context.Context, condition string) ([]Row, error) {
 	rows, err := s.read(ctx, condition)
 	if err == nil || s.Dialect.Classify(err) == Conflict {
 		return rows, err
 	}
-	var create error
-	for _, statement := range s.Dialect.schema() {
-		// In PostgreSQL, the loser of a race to create a table gets an error, so only the next read decides.
-		create = s.define(ctx, statement)
-	}
+	create := s.define(ctx, s.Dialect.schema()) // in PostgreSQL, the loser of a race gets an error, so only the next read decides
 	if s.Dialect.Classify(create) == Conflict {
 		return nil, create
 	}
@@ -184,15 +154,12 @@ func (s store) publish(ctx context.Context, rows ...Row) (locked []Row, err erro
 	return locked, err
 }
 
-func (s store) revocable(layout, below uint64) string {
-	return s.expand(revokeCondition, values{"other_layout": decimal(layout), "below": decimal(below)})
-}
-
 // revokeOverlaps revokes the owners of the first modulus among the overlaps. A key row is marked only after its owner row, because
 // later claims skip it from then on.
 func (s store) revokeOverlaps(ctx context.Context, overlaps []overlap) ([]Row, error) {
 	modulus := overlaps[0].Modulus
 	overlaps = slices.DeleteFunc(overlaps, func(o overlap) bool { return o.Modulus != modulus })
+	revocable := s.expand(revokeCondition, values{"other_layout": decimal(layout(modulus))})
 	for part := range slices.Chunk(overlaps, batch) {
 		var ownerRows, keyRows []string
 		for _, o := range part {
@@ -200,7 +167,7 @@ func (s store) revokeOverlaps(ctx context.Context, overlaps []overlap) ([]Row, e
 			keyRows = append(keyRows, o.Name)
 		}
 		for _, names := range [][]string{ownerRows, keyRows} {
-			locked, err := s.update(ctx, names, s.revocable(layout(modulus), s.Token), revokeAssignment)
+			locked, err := s.update(ctx, names, revocable, revokeAssignment)
 			if err != nil || len(locked) > 0 {
 				return locked, err
 			}

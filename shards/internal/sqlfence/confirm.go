@@ -30,7 +30,7 @@ func Confirm(ctx context.Context, conn *sql.Conn, owners []*Owner) (results map[
 			for _, o := range part {
 				results[o] = o.standing(own, others)
 				if errors.Is(results[o], ErrClaimLost) {
-					results[o] = cmp.Or(c.store.checkSame(ctx, Table, o.table), ErrClaimLost)
+					results[o] = cmp.Or(c.store.checkSame(ctx, o.table), ErrClaimLost)
 				}
 			}
 		}

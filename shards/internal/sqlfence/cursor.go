@@ -50,15 +50,17 @@ func (o *Owner) OpenCursor(ctx context.Context, conn *sql.Conn, name, origin str
 		return nil, fmt.Errorf("open cursor %q: %w", name, err)
 	}
 	c.lowest = c.Inherited.Lowest(o.Keys)
+	if c.Start().Compare(o.reachedEarlier(c.table, name)) < 0 {
+		return nil, o.tableReplaced(cursorTableName)
+	}
+	c.Committed(c.Stored)
 	return c, nil
 }
 
-// CheckRestore returns ErrTableReplaced if a restore has taken the cursor back since an earlier copy was opened.
-func (c *Cursor) CheckRestore(earlier *Cursor) error {
-	if earlier != nil && c.Start().Compare(earlier.Start()) < 0 && c.table.replaces(earlier.table) {
-		return c.owner.tableReplaced(cursorTableName)
-	}
-	return nil
+// Committed records the position in the shard's own row.
+func (c *Cursor) Committed(at Position) {
+	c.Stored = at
+	c.owner.note(c.table, c.name, c.Start())
 }
 
 // Start returns a position that every key of the shard has reached.
@@ -76,7 +78,7 @@ func (c *Cursor) Verify(ctx context.Context, tx Tx) error {
 }
 
 // Advance writes a higher position, unless a concurrent transaction has done so first, or the horizon is that of another server. The
-// caller updates Stored after the commit.
+// caller calls [Cursor.Committed] after the commit.
 func (c *Cursor) Advance(ctx context.Context, tx Tx, to Position, within Horizon) error {
 	if err := c.verifyInherited(ctx, tx); err != nil {
 		return err

@@ -13,28 +13,17 @@ var errDDLForbidden = errors.New("the worker is configured to run no DDL")
 
 // DDL returns the statements that create or upgrade everything that workers need in a database. They can be repeated.
 func (d Dialect) DDL() []string {
-	statements := append(d.schema(), d.cursorSchema())
+	statements := []string{d.schema(), d.cursorSchema()}
 	if d == PostgreSQL {
 		statements = append(statements, postgresInstall)
 	}
 	return statements
 }
 
-// schema returns the statements that create the tables. They are those of a sink's fence, under other names.
-func (d Dialect) schema() []string {
-	var statements []string
-	switch d {
-	case PostgreSQL:
-		statements = sqltoken.PostgreSQL().Schema
-	case MySQL:
-		statements = sqltoken.MySQL().Schema
-	case SQLite:
-		statements = sqltoken.SQLite().Schema
-	}
-	for i := range statements {
-		statements[i] = strings.ReplaceAll(statements[i], sqltoken.FenceTable, Table)
-	}
-	return statements
+// schema returns the statement that creates the table. It is that of a sink's fence, under another name.
+func (d Dialect) schema() string {
+	sink := map[Dialect]func() sqltoken.Dialect{PostgreSQL: sqltoken.PostgreSQL, MySQL: sqltoken.MySQL, SQLite: sqltoken.SQLite}[d]().Schema
+	return strings.ReplaceAll(sink[len(sink)-1], sqltoken.FenceTable, Table)
 }
 
 func (d Dialect) cursorSchema() string {

@@ -71,10 +71,12 @@ func (unguarded) Verify(context.Context) error { return nil }
 // PrepareHolds follows a complete claim. If the owner cannot use PostgreSQL's functions, it returns the obstacle, and the transactions
 // lock the owner row instead.
 func (c Claimer) PrepareHolds(ctx context.Context) (obstacle string, err error) {
-	c.store.table, err = c.store.identify(ctx, Table)
-	if err != nil {
-		return "", err
+	if c.store.table.table == 0 { // the claim has created it
+		if c.store.table, err = c.store.identify(ctx, Table); err != nil {
+			return "", err
+		}
 	}
+	c.store.note(c.store.table, "", Position{ID: int64(c.store.Token)})
 	switch c.store.Dialect {
 	case PostgreSQL:
 		return c.store.useFunctions(ctx)

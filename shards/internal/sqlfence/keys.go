@@ -10,11 +10,8 @@ type Keys struct {
 }
 
 // layout encodes how a group's keys were divided when a row was claimed. It is stored in the column run, which the table has only because
-// it shares its definition with a sink's fence. Adding 1 keeps named shards, whose modulus is 0, apart from unknownLayout.
+// it shares its definition with a sink's fence. It is 0 only in stored rows whose modulus is unknown.
 func layout(modulus uint64) uint64 { return modulus + 1 }
-
-// unknownLayout is what release 0.3.0 stores, whatever the modulus.
-const unknownLayout = 0
 
 // overlaps reports whether a key can belong to both sets. By the Chinese remainder theorem, that is so if the remainders agree modulo
 // the greatest common divisor.

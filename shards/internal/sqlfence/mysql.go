@@ -21,7 +21,6 @@ type Slots struct {
 	users [slotCount]int
 }
 
-// take prefers slot 0, which the claims of release 0.4.0 know too.
 func (s *Slots) take() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -19,8 +19,7 @@ type Owner struct {
 	ForbidDDL bool
 	// Slots is shared by all pools of the shard, because they may lead to the same database.
 	Slots *Slots
-	// Failed is the claim of the ownership that this one retries, or nil.
-	Failed *Trace
+	Notes Notes
 
 	// These are set before the first transaction; see [Claimer.PrepareHolds].
 	table      tableID

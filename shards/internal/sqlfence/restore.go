@@ -2,6 +2,7 @@ package sqlfence
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 )
@@ -11,60 +12,70 @@ import (
 //
 // Both make a claim or a cursor go back, and a table may be missing for too short a time to be seen. So an owner notes which table it has
 // used. A restore leaves another table of that name on the same server, whereas a failover leads to the same table, or to another server.
-// The restore of the application's tables often makes the handler fail first, so a retry continues from the notes of the failed owner.
+// The restore of the application's tables often makes the handler fail first, so the cluster hands the notes of a failed owner to the next.
 
 // ErrTableReplaced means that one of Weir's tables has vanished while the owner was using it.
 var ErrTableReplaced = errors.New("SHARD_TABLE_REPLACED")
 
-// tableID tells a table from an earlier one of its name on the same server. In SQLite, where a restore is one transaction, it is constant.
-type tableID struct{ server, table string }
-
-func (id tableID) replaces(earlier tableID) bool {
-	return id.server == earlier.server && id.table != earlier.table
+// Notes is implemented by the worker.
+type Notes interface {
+	Get(key string) string
+	Set(key, value string)
 }
 
-// identify returns ErrTableReplaced if the table is missing.
-func (s store) identify(ctx context.Context, table string) (tableID, error) {
+// tableID tells a table from an earlier one of its name. In SQLite, where a restore is one transaction, it is constant and has no database.
+type tableID struct {
+	database string
+	table    uint64 // 0 if it is missing
+}
+
+func (s store) identify(ctx context.Context, table string) (id tableID, err error) {
 	statement := map[Dialect]string{PostgreSQL: postgresIdentify, MySQL: mysqlIdentify, SQLite: sqliteIdentify}[s.Dialect]
-	ids, err := query(ctx, s.conn, s.expand(statement, values{"table": table}), func(id *tableID) []any { return []any{&id.server, &id.table} })
-	switch {
-	case err != nil:
-		return tableID{}, err
-	case len(ids) == 0:
-		return tableID{}, s.tableReplaced(table)
-	default:
-		return ids[0], nil
-	}
+	err = s.conn.QueryRowContext(ctx, s.expand(statement, values{"table": table})).Scan(&id.database, &id.table)
+	return id, err
 }
 
-// checkSame is for an owner whose rows have gone back.
-func (s store) checkSame(ctx context.Context, table string, earlier tableID) error {
-	now, err := s.identify(ctx, table)
-	if err == nil && now.replaces(earlier) {
-		return s.tableReplaced(table)
+// checkSame is for an owner whose claim has gone back.
+func (s store) checkSame(ctx context.Context, claimedIn tableID) error {
+	now, err := s.identify(ctx, Table)
+	isAnother := now.database == claimedIn.database && now.table != claimedIn.table
+	if err == nil && (now.table == 0 || isAnother) {
+		return s.tableReplaced(Table)
 	}
 	return err
 }
 
-// Trace is what a complete claim has left in the database.
-type Trace struct {
-	table tableID
-	token uint64
+// noteKey takes the name of a cursor, or nothing for the claim.
+func (id tableID) noteKey(cursor string) string {
+	return fmt.Sprintf("%.4x", sha256.Sum256([]byte(cursor+"/"+id.database)))
 }
 
-// Trace is valid after [Claimer.PrepareHolds].
-func (o *Owner) Trace() *Trace { return &Trace{o.table, o.Token} }
-
-// checkFailed returns ErrTableReplaced if a restore has undone the claim of the failed owner. A table that has only been rebuilt has it still.
-func (s store) checkFailed(ctx context.Context) error {
-	if s.Failed == nil {
-		return nil
+func (o *Owner) note(id tableID, cursor string, reached Position) {
+	if id.database != "" {
+		o.Notes.Set(id.noteKey(cursor), fmt.Sprintf("%d.%d.%d", id.table, reached.Sequence, reached.ID))
 	}
-	now, err := s.identify(ctx, Table)
-	if err != nil || !now.replaces(s.Failed.table) {
+}
+
+// reachedEarlier returns what was noted for an earlier table in the same database, or else zero. A table that was only rebuilt has it too.
+func (o *Owner) reachedEarlier(id tableID, cursor string) (reached Position) {
+	var table uint64
+	if _, err := fmt.Sscanf(o.Notes.Get(id.noteKey(cursor)), "%d.%d.%d", &table, &reached.Sequence, &reached.ID); err != nil || table == id.table {
+		return Position{}
+	}
+	return reached
+}
+
+// checkEarlierClaim returns ErrTableReplaced if a restore has undone the claim of a failed owner.
+func (s store) checkEarlierClaim(ctx context.Context) (err error) {
+	s.table, err = s.identify(ctx, Table)
+	token := s.reachedEarlier(s.table, "").ID
+	if err != nil || token == 0 {
 		return err
 	}
-	rows, err := s.read(ctx, s.isOneOf(s.ownerRow(s.Shard))+" AND epoch >= "+decimal(s.Failed.token))
+	var rows []Row
+	if s.table.table != 0 {
+		rows, err = s.read(ctx, fmt.Sprint(s.isOneOf(s.ownerRow(s.Shard)), " AND epoch >= ", token))
+	}
 	if err == nil && len(rows) == 0 {
 		return s.tableReplaced(Table)
 	}

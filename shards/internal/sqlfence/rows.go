@@ -15,7 +15,6 @@ type Row struct {
 	Cluster, Worker string
 
 	revoked bool
-	layout  uint64
 }
 
 // store reads and writes rows for one owner, outside a transaction.
@@ -27,7 +26,7 @@ type store struct {
 
 func (s store) read(ctx context.Context, condition string) ([]Row, error) {
 	return query(ctx, s.conn, s.expand(readRows, values{"condition": condition}), func(r *Row) []any {
-		return []any{&r.Name, &r.Token, &r.revoked, &r.layout, &r.Cluster, &r.Worker}
+		return []any{&r.Name, &r.Token, &r.revoked, &r.Cluster, &r.Worker}
 	})
 }
 

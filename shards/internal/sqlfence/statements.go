@@ -4,7 +4,7 @@ package sqlfence
 
 // The statements of a claim.
 const (
-	readRows = `SELECT table_name, epoch, claim, run, cluster, session FROM weir_shard_fence WHERE ${condition}`
+	readRows = `SELECT table_name, epoch, claim, cluster, session FROM weir_shard_fence WHERE ${condition}`
 
 	readNextLayout = `SELECT table_name FROM weir_shard_fence WHERE table_name >= ${from} AND table_name < ${to} ORDER BY table_name LIMIT 1`
 
@@ -14,7 +14,7 @@ VALUES (${row}, ${empty}, ${token}, 0, ${cluster}, ${group}, ${layout}, '0', 0, 
 
 	publishCondition  = `cluster = ${cluster} AND epoch < ${token}`
 	publishAssignment = `epoch = ${token}, claim = 0, run = ${layout}, session = ${worker}, released = 0`
-	revokeCondition   = `cluster = ${cluster} AND run = ${other_layout} AND epoch < ${below} AND claim = 0`
+	revokeCondition   = `cluster = ${cluster} AND run = ${other_layout} AND epoch < ${token} AND claim = 0`
 	revokeAssignment  = `claim = 1`
 )
 
@@ -50,11 +50,10 @@ FROM pg_class c WHERE oid = 'weir_shard_fence'::regclass`
 DECLARE
   home text := (SELECT relnamespace::regnamespace FROM pg_class WHERE oid = 'weir_shard_fence'::regclass);
   keeper text := (SELECT relowner::regrole FROM pg_class WHERE oid = 'weir_shard_fence'::regclass);
-  of_hold text := 'owner_row text, own_cluster text, token bigint, idle text';
   f record;
 
   hold text := format($hold$
-DECLARE ignored text;
+DECLARE fence oid := %1$L::regclass; ignored text;
 BEGIN
   IF pg_is_in_recovery() OR current_setting('default_transaction_read_only') = 'on' THEN
     RAISE read_only_sql_transaction USING MESSAGE = 'the server is read-only, so it may be an outdated copy';
@@ -62,46 +61,31 @@ BEGIN
   IF idle <> '' THEN
     ignored := set_config('idle_in_transaction_session_timeout', idle, true);
   END IF;
+  IF current_setting('transaction_isolation') = 'read committed' THEN
+    ignored := pg_advisory_xact_lock_shared(hashtextextended(owner_row, fence::bigint));
+    PERFORM FROM %1$s
+    WHERE table_name = owner_row AND cluster = own_cluster AND epoch = token AND claim = 0 AND tableoid = fence;
+    IF FOUND THEN RETURN; END IF;
+  END IF;
   LOCK %1$s IN ACCESS SHARE MODE;
   ignored := pg_advisory_xact_lock_shared(hashtextextended(owner_row, to_regclass(%1$L)::oid::bigint));
-  IF current_setting('transaction_isolation') = 'read committed' THEN
-    PERFORM FROM %1$s WHERE table_name = owner_row AND start_key = ''
-      AND cluster = own_cluster AND epoch = token AND claim = 0 AND released = 0;
-  ELSE
-    PERFORM FROM %1$s WHERE table_name = owner_row AND start_key = ''
-      AND cluster = own_cluster AND epoch = token AND claim = 0 AND released = 0 FOR SHARE;
-  END IF;$hold$, home || '.weir_shard_fence');
-
-  reject text := $reject$
+  PERFORM FROM %1$s WHERE table_name = owner_row AND cluster = own_cluster AND epoch = token AND claim = 0 FOR SHARE;
   IF NOT FOUND THEN
     RAISE SQLSTATE 'WR001' USING MESSAGE = 'the row of this shard in weir_shard_fence does not have this token';
   END IF;
-END$reject$;
+END$hold$, home || '.weir_shard_fence');
 
   exclude text := $exclude$
-DECLARE key bigint := hashtextextended(OLD.table_name, TG_RELID::bigint);
 BEGIN
-  IF OLD.table_name ~ '^[^:]*/' AND NOT pg_try_advisory_xact_lock(key) THEN
-    IF strpos(current_query(), 'SKIP LOCKED') > 0 THEN
-      RETURN NULL;
-    END IF;
-    BEGIN
-      PERFORM pg_terminate_backend(holder.pid) FROM pg_locks holder, pg_locks own
-      WHERE own.pid = pg_backend_pid() AND own.relation = to_regclass(TG_RELID::regclass || '_lock')
-        AND own.mode = 'RowShareLock' AND holder.database = own.database AND holder.locktype = 'advisory'
-        AND holder.mode = 'ShareLock' AND holder.objsubid = 1
-        AND (holder.classid::bigint << 32 | holder.objid::bigint) = key;
-    EXCEPTION WHEN insufficient_privilege THEN
-    END;
-    PERFORM pg_advisory_xact_lock(key);
+  IF OLD.table_name ~ '^[^:]*/' THEN
+    PERFORM pg_advisory_xact_lock(hashtextextended(OLD.table_name, TG_RELID::bigint));
   END IF;
   RETURN CASE TG_OP WHEN 'DELETE' THEN OLD ELSE NEW END;
 END$exclude$;
 BEGIN
   LOCK weir_shard_fence IN SHARE ROW EXCLUSIVE MODE;
   FOR f IN SELECT * FROM (VALUES
-    ('weir_shard_hold_v2', of_hold, 'void', hold || reject),
-    ('weir_shard_hold', of_hold, 'boolean', hold || ' RETURN FOUND; END'),
+    ('weir_shard_hold_v2', 'owner_row text, own_cluster text, token bigint, idle text', 'void', hold),
     ('weir_shard_exclude', '', 'trigger', exclude)
   ) AS functions (name, parameters, result, body)
   LOOP
@@ -189,11 +173,12 @@ const (
 
 // The statements that identify one of Weir's tables; see restore.go.
 const (
-	postgresIdentify = `SELECT system_identifier::text, relfilenode::text FROM pg_control_system(), pg_class
-WHERE oid = to_regclass('${table}')`
+	postgresIdentify = `SELECT concat_ws('/', system_identifier, current_database(), current_setting('search_path')),
+  coalesce(pg_relation_filenode(to_regclass('${table}'))::bigint, 0) FROM pg_control_system()`
 
-	mysqlIdentify = `SELECT CAST(@@server_id AS CHAR), CAST(COALESCE(UNIX_TIMESTAMP(create_time), 0) AS CHAR) FROM information_schema.tables
-WHERE table_schema = DATABASE() AND table_name = '${table}'`
+	mysqlIdentify = `SELECT CONCAT_WS('/', @@server_id, @@hostname, @@port, DATABASE()),
+  CAST(COALESCE(MAX(COALESCE(UNIX_TIMESTAMP(create_time), 1)), 0) AS UNSIGNED)
+FROM information_schema.tables WHERE table_schema = DATABASE() AND table_name = '${table}'`
 
-	sqliteIdentify = `SELECT '', '' FROM pragma_table_info('${table}') LIMIT 1`
+	sqliteIdentify = `SELECT '', EXISTS (SELECT 1 FROM pragma_table_info('${table}'))`
 )

@@ -3,7 +3,6 @@ package sqlfence
 import (
 	"os"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -19,7 +18,7 @@ func TestThePageHasEveryStatement(t *testing.T) {
 	statements := regexp.MustCompile("`[^`]+`").FindAllString(string(source), -1)
 	require.NotEmpty(t, statements)
 	compact := func(text string) string { return strings.Join(strings.Fields(strings.Trim(text, "`")), "") }
-	for _, statement := range slices.Concat(statements, PostgreSQL.schema(), MySQL.schema(), SQLite.schema()) {
+	for _, statement := range append(statements, PostgreSQL.schema(), MySQL.schema(), SQLite.schema()) {
 		documented := strings.Contains(compact(string(page)), compact(statement))
 		assert.True(t, documented, "docs/reference/sql-fence.md lacks %s", statement)
 	}

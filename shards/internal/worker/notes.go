@@ -1,51 +1,47 @@
 package worker
 
 import (
+	"slices"
+	"strings"
 	"sync"
-	"time"
-
-	lru "github.com/hashicorp/golang-lru/v2"
 
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/core/noderuntime"
 )
 
-// notesMemory covers the retries of a failing shard on other workers.
-const notesMemory = time.Minute
+// maxNotes keeps the words within the limit of [fsm.Notes].
+const maxNotes = 16
 
-// Notes holds what the shard's retries on this worker should know. They get the same map if this ownership fails, and an empty one after
-// a planned stop or after the shard was parked.
-func (s *Shard) Notes() *sync.Map { return s.notes }
-
-// leftNotes keeps the notes of failed shards until their retries.
-type leftNotes struct {
-	once    sync.Once
-	byShard *lru.Cache[string, leftNote]
+// Notes holds what an owner has seen at its databases. If the owner fails, the shard's next owner begins with the same notes.
+type Notes struct {
+	mu    sync.Mutex
+	words []string // the latest first
 }
 
-type leftNote struct {
-	notes *sync.Map
-	at    time.Duration
-}
+// Notes returns the notes of this ownership.
+func (s *Shard) Notes() *Notes { return &s.notes }
 
-func (l *leftNotes) cache() *lru.Cache[string, leftNote] {
-	l.once.Do(func() {
-		l.byShard, _ = lru.New[string, leftNote](fsm.MaxShardsPerCommand) // fails only for a size below 1
-	})
-	return l.byShard
-}
-
-func (r *runner) takeNotes() {
-	left, found := r.worker.leftNotes.cache().Peek(r.Work().Shard)
-	r.worker.leftNotes.cache().Remove(r.Work().Shard)
-	r.notes = &sync.Map{}
-	if found && r.worker.Node.Elapsed()-left.at < notesMemory {
-		r.notes = left.notes
+// Get returns nothing for an unknown key.
+func (n *Notes) Get(key string) string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, word := range n.words {
+		if value, found := strings.CutPrefix(word, key+"="); found {
+			return value
+		}
 	}
+	return ""
 }
 
-func (r *runner) leaveNotes(report noderuntime.FinalReport) {
-	if failed(report) && !report.Fatal {
-		r.worker.leftNotes.cache().Add(r.Work().Shard, leftNote{r.notes, r.worker.Node.Elapsed()})
-	}
+// Set drops the oldest note if there are too many.
+func (n *Notes) Set(key, value string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	others := slices.DeleteFunc(n.words, func(word string) bool { return strings.HasPrefix(word, key+"=") })
+	n.words = slices.Insert(others[:min(len(others), maxNotes-1)], 0, key+"="+value)
+}
+
+func (n *Notes) all() fsm.Notes {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return fsm.Notes(strings.Join(n.words, " "))
 }

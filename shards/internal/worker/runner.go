@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime/debug"
+	"strings"
 	"time"
 
 	"github.com/weir-project/weir/dispatcher/session"
@@ -53,7 +54,7 @@ func (r *runner) Run(_, soft context.Context) noderuntime.FinalReport {
 		go r.watchPermit()
 	}
 
-	r.takeNotes()
+	r.notes.words = strings.Fields(string(r.Work().Notes))
 	r.beginProgress()
 	r.worker.census.begin(r.Shard)
 	r.worker.Lag.request()
@@ -117,7 +118,9 @@ func (r *runner) call(ctx context.Context, returned chan<- noderuntime.FinalRepo
 		// Goroutines that the handler has left behind must fail their checks before a successor can start.
 		_ = r.Lose(reasonReturned, "the shard's handler has returned, so this worker no longer owns the shard")
 		r.endProgress(report)
-		r.leaveNotes(report)
+		if failed(report) {
+			report.Notes = r.notes.all()
+		}
 		returned <- report
 	}()
 	report = r.classify(ctx, r.handle(ctx))

@@ -25,7 +25,7 @@ type Shard struct {
 	opening  uint64
 	cancel   context.CancelCauseFunc
 	warmed   any
-	notes    *sync.Map
+	notes    Notes
 	permit   *failsafe.Permit // nil if the ownership ends with the lease
 
 	ready       atomic.Bool

@@ -38,9 +38,7 @@ type Worker struct {
 	// ProgressDeadline is how long a handler may run without progress, or zero for no limit.
 	ProgressDeadline time.Duration
 	// Lag is nil unless the application measures it. Call WatchLag then.
-	Lag *Lag
-	// LowestToken asks the cluster for the lowest token among the group's current placements.
-	LowestToken                func(context.Context) (uint64, error)
+	Lag                        *Lag
 	Lease, StopGrace, MaxWrite time.Duration
 	Timers                     clock.Timers
 	// Emptied has a capacity of one, and is signalled when a stop order has ended the worker's last shard.
@@ -48,7 +46,6 @@ type Worker struct {
 
 	census    census
 	fruitless fruitlessRuns
-	leftNotes leftNotes
 	refuted   atomic.Pointer[lapse] // see InFailsafe
 	transacts atomic.Bool
 }

@@ -19,7 +19,6 @@ from weir.v1 import session_pb2 as pb
 PATIENCE = {"FEATURE_LEVEL": 15.0, "NODE_LIVE": 60.0}
 WARN_EVERY = 10.0
 GOODBYE_SECONDS = 2.0
-LIST_SECONDS = 5.0
 
 
 class Membership:
@@ -145,14 +144,3 @@ class Membership:
                 log.warning("%s cannot say goodbye, so its shards move when its lease expires: %s", self.node, error)
                 return False
         return True
-
-    def lowest_token(self) -> int:
-        """Returns the lowest token that any shard of the group has now. Any thread may call it."""
-        request = groups.ListShardsRequest(group=self._config.group, page_size=5000)
-        lowest = 2**63 - 1
-        while True:
-            page = self._servers.insist("Groups/ListShards", request, groups.ListShardsResponse, LIST_SECONDS)
-            lowest = min([lowest, *(shard.token for shard in page.shards if shard.token)])
-            if not page.next_page_token:
-                return lowest
-            request.page_token = page.next_page_token

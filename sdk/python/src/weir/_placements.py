@@ -199,7 +199,7 @@ class Placements:
         elif work.shard in self._busy:
             placement.set_report(pb.PlacementReport(what=pb.REPORT_KIND_START_FAILED, reason="CLOSING"))
         elif period.valid(self._tenure.max_write):
-            shard = Shard(work, placement.epoch, Ownership(self._tenure, period, work.changefeed_id, work.cursors))
+            shard = Shard(work, placement.epoch, Ownership(self._tenure, period, work.cursors, work.notes))
             warm_up = self._warm_ups.adopt(placement.dispatcher, work) if self._warm_ups else None
             placement.runner = Runner(self._handlers, shard, warm_up)
             self._busy.add(work.shard)

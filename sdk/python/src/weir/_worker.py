@@ -270,7 +270,7 @@ class Worker:
         tenure = Tenure(
             cluster=registered.cluster, node=self.node, lease=registered.lease_ms / 1000,
             max_write=self._config.max_write, progress_deadline=self._config.progress_deadline,
-            wake=self._waker.wake, lowest_token=self._membership.lowest_token, forbid_ddl=self._config.forbid_ddl,
+            wake=self._waker.wake, forbid_ddl=self._config.forbid_ddl,
             watchers=_watchers(self._config),
         )
         self._lapses += self._incarnation.lapses if self._incarnation else 0

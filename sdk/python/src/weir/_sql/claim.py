@@ -7,8 +7,9 @@ from weir._errors import NotOwner, WeirError, describe
 from weir._keys import Keys
 from weir._shard import Loss, ownership_of
 from weir._sql import restore, statements as sql
-from weir._sql.dialects import CLAIM_LOST, Link, Row, TableID, unreadable
+from weir._sql.dialects import CLAIM_LOST, Link, Row, unreadable
 from weir._sql.failures import Failure, classify
+from weir._sql.positions import Position
 
 # How many rows one statement names.
 BATCH = 500
@@ -30,7 +31,8 @@ class Claimer:
         self.key_row = f"{self._shard.group}:{self._shard.count}/{self._shard.name}"
 
     def claim(self) -> list[Row]:
-        """Returns the rows that transactions have locked. With none, no earlier owner of a known count can commit."""
+        """Returns the rows that transactions have locked. With none, no earlier owner of any of the keys can commit."""
+        self._check_earlier_claim()
         locked: list[Row] = []
         while not locked:
             own, overlaps, ordered = self._survey()
@@ -42,13 +44,21 @@ class Claimer:
                 raise WeirError("SHARD_FENCE_UNAVAILABLE", f"{sql.TABLE}.table_name is not sorted by bytes; give it "
                                 "the collation of docs/reference/sql-fence.md")
             else:
+                self._note_claim()
                 break
         return locked
 
-    def check_failed(self, table: TableID, token: int) -> None:
-        """Parks the shard if a restore has undone a failed owner's claim. A table that was only rebuilt has it."""
-        if restore.identify(self._link, sql.TABLE).replaces(table):
-            if not self._read(f"{self._is_one_of([self._link.owner_row])} AND epoch >= {token}"):
+    def _note_claim(self) -> None:
+        owner = self._link.owner
+        if not owner.table.table:  # the claim has created it
+            owner.table = restore.identify(self._link, sql.TABLE)
+        restore.note(self._shard, owner.table, "", Position(0, self._token))
+
+    def _check_earlier_claim(self) -> None:
+        """Parks the shard if a restore has undone the claim of a failed owner."""
+        table = self._link.owner.table = restore.identify(self._link, sql.TABLE)
+        if token := restore.reached_earlier(self._shard, table, "").id:
+            if not table.table or not self._read(f"{self._is_one_of([self._link.owner_row])} AND epoch >= {token}"):
                 raise restore.replaced(self._link, sql.TABLE)
 
     def explain(self, missing: Exception | None) -> Exception:
@@ -84,38 +94,29 @@ class Claimer:
         return True
 
     def _check_table(self) -> None:
-        restore.check_same(self._link, sql.TABLE, self._link.owner.table)
+        now, claimed_in = restore.identify(self._link, sql.TABLE), self._link.owner.table
+        if not now.table or (now.database == claimed_in.database and now.table != claimed_in.table):
+            raise restore.replaced(self._link, sql.TABLE)
 
     def keys_of(self, key_row: Row) -> Keys:
         count, shard = self._parse_key_row(key_row.name)
         return Keys(int(shard), count) if count else Keys()
 
-    def unknown(self, below: int) -> list[Row]:
-        """Returns some owner rows that release 0.3.0 has written. They do not say which keys their owners have."""
-        return self._read(f"{self._has_prefix(self._shard.group + '/')} AND {self._revocable(0, below)} LIMIT {BATCH}")
-
-    def revoke_unknown(self, below: int) -> list[Row]:
-        while rows := self.unknown(below):
-            if locked := self._update([row.name for row in rows], self._revocable(0, below), sql.REVOKE_ASSIGNMENT):
-                return locked
-        return []
-
     def _read(self, condition: str) -> list[Row]:
         return [Row(*values) for values in self._link.query(sql.READ_ROWS, condition=condition)]
 
     def _read_or_create(self, condition: str) -> list[Row]:
-        """Creates the tables only on demand, so that an account without that privilege can use existing ones."""
+        """Creates the table only on demand, so that an account without that privilege can use an existing one."""
         try:
             return self._read(condition)
         except Exception as error:
             if classify(error) != Failure.REFUSED:
                 raise
         creation = "its creation has succeeded"
-        for statement in self._link.tables:
-            try:
-                self._link.define(statement)
-            except Exception as error:  # the loser of a race gets an error, so only the next read decides
-                creation = describe(error)
+        try:
+            self._link.define(self._link.schema)
+        except Exception as error:  # the loser of a race gets an error, so only the next read decides
+            creation = describe(error)
         try:
             return self._read(condition)
         except Exception as error:
@@ -128,9 +129,6 @@ class Claimer:
 
     def _is_one_of(self, names: list[str]) -> str:
         return f"table_name IN ({self._link.literals(names)})"
-
-    def _revocable(self, layout: int, below: int) -> str:
-        return self._link.expand(sql.REVOKE_CONDITION, other_layout=layout, below=below)
 
     def _survey(self) -> tuple[list[Row], list[Row], bool]:
         """Returns the key row and the owner row, the overlapping key rows, and whether the table is sorted.
@@ -220,8 +218,9 @@ class Claimer:
         count, _ = self._parse_key_row(overlaps[0].name)
         parsed = [self._parse_key_row(row.name) for row in overlaps]
         shards = [shard for other, shard in parsed if other == count][:BATCH]
+        revocable = self._link.expand(sql.REVOKE_CONDITION, other_layout=count + 1)
         for prefix in (f"{self._shard.group}/", f"{self._shard.group}:{count}/"):
             names = [prefix + shard for shard in shards]
-            if locked := self._update(names, self._revocable(count + 1, self._token), sql.REVOKE_ASSIGNMENT):
+            if locked := self._update(names, revocable, sql.REVOKE_ASSIGNMENT):
                 return locked
         return []

@@ -4,11 +4,10 @@ import math
 import re
 import secrets
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 
 from weir._errors import NotOwner, describe
 from weir._keys import Keys
-from weir._shard import ownership_of
+from weir._shard import Shard, ownership_of
 from weir._sql import cursor_statements as sql, restore
 from weir._sql.cursor import Cursor, misused
 from weir._sql.dialects import DDLForbidden, Link, MySQL, PostgreSQL, TableID, unreadable
@@ -33,23 +32,15 @@ class Unreadable(Exception):
     """The table is probably missing, and a transaction cannot create it."""
 
 
-@dataclass
-class Seen:
-    """The shard's own row as last read, and so committed. It outlives a call of `consume`, to notice a restore."""
-
-    position: Position | None = None
-    table: TableID | None = None
-
-
 class Consumer:
-    def __init__(self, name: str, seen: Seen) -> None:
+    def __init__(self, name: str) -> None:
         if not re.fullmatch(r"[A-Za-z0-9_.-]{1,64}", name):
             raise misused(f"{name!r} cannot name a cursor; use 1 to 64 letters, digits, dots, hyphens or underscores")
         self._name = name
         # These rows have no writer while the owner can commit, because its claim has fenced them.
         self._inherited: Inherited | None = None
         self._expected: Position | None = None  # in the shard's own row
-        self._seen = seen
+        self._table = TableID("", 0)  # as of the same time
         self._creation: str | None = None  # the result of create_table
         self._new_origin = secrets.token_hex(8)
 
@@ -74,7 +65,6 @@ class Consumer:
         if stored is None or stored != expected:
             self._inherited = None  # a restore may have changed the other rows too
         self._expected = stored
-        self._notice_restore(link, stored)
         if expected and (stored is None or stored < expected):
             raise Moved  # the horizon may be from before that restore
         if not self._inherited and not self._has_origin(link):
@@ -82,8 +72,9 @@ class Consumer:
         if stored is None:
             self._insert(link, self._own(link))
             return None  # the row commits first, because the function could roll it back with SQLAlchemy
-        self._inherited = self._inherited or self._inherit(link)
+        self._inherited = self._inherited or self._open(link, stored)
         cursor = Cursor(link.shard.keys, self._inherited, stored, horizon.id)
+        self.note(link.shard, cursor.after)
         function(cursor)
         cursor._end()
         last = cursor._last
@@ -97,14 +88,15 @@ class Consumer:
             raise Moved
         return cursor
 
-    def _notice_restore(self, link: Link, stored: Position | None) -> None:
-        seen = self._seen
-        has_gone_back = seen.position is not None and (stored is None or stored < seen.position)
-        if has_gone_back:
-            restore.check_same(link, TABLE, seen.table)
-        if has_gone_back or not seen.table:
-            seen.table = restore.identify(link, TABLE)
-        seen.position = stored
+    def note(self, shard: Shard, committed: Position) -> None:
+        restore.note(shard, self._table, self._name, committed)
+
+    def _open(self, link: Link, stored: Position) -> Inherited:
+        """Parks the shard if a restore has taken the cursor back."""
+        inherited, self._table = self._inherit(link), restore.identify(link, TABLE)
+        if max(stored, inherited.lowest) < restore.reached_earlier(link.shard, self._table, self._name):
+            raise restore.replaced(link, TABLE)
+        return inherited
 
     def _verify_inherited(self, link: Link, inherited: Inherited, stored: Position) -> None:
         """Checks the rows that have let the transaction skip events. Once the own row has passed them, there are none.

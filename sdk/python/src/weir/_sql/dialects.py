@@ -39,7 +39,6 @@ class Row(NamedTuple):
     name: str
     token: int = 0
     revoked: int = 0
-    layout: int = 0
     cluster: str = ""
     worker: str = ""
 
@@ -47,11 +46,8 @@ class Row(NamedTuple):
 class TableID(NamedTuple):
     """Tells a table from an earlier one of its name; see restore.py."""
 
-    server: str
-    table: str
-
-    def replaces(self, earlier: "TableID") -> bool:
-        return self.server == earlier.server and self.table != earlier.table
+    database: str
+    table: int  # 0 if it is missing
 
 
 @dataclass
@@ -60,7 +56,7 @@ class Owner:
 
     shard: Shard
     parallel: bool
-    table: TableID | None = None  # the fence's, as of the claim
+    table: TableID = TableID("", 0)  # the fence's, as of the claim
     by_function: bool = False  # see use_functions
     values: dict[str, str] = field(default_factory=dict)
 
@@ -74,7 +70,6 @@ class Slots:
 
     @contextmanager
     def take(self) -> Iterator[int]:
-        """Prefers slot 0, which release 0.4.0 knows too."""
         with self._lock:
             slot = self._users.index(min(self._users))
             self._users[slot] += 1
@@ -89,7 +84,7 @@ class Link(ABC):
     """One owner's use of one DB-API connection. Statements carry literals, since drivers' parameters differ."""
 
     kind: str  # the cluster's lists of cursors store it
-    tables: Sequence[str]
+    schema: str
     server_is_read_only: str
     identify: str
     empty = "''"
@@ -235,14 +230,9 @@ def _changed(connection: Any, name: str, value: object) -> Iterator[None]:
     setattr(connection, name, previous)
 
 
-def _fenced_by_release_030(row: Row, lockers: list[tuple[Any, ...]]) -> bool:
-    """That release takes no advisory lock, so its transactions are recognized by ruling out everything else."""
-    return not row.layout and all(only_locks and multi == lockers[0][2] for _, _, multi, only_locks in lockers)
-
-
 class PostgreSQL(Link):
     kind = "postgresql"
-    tables = sql.POSTGRES_TABLES
+    schema = sql.POSTGRES_TABLE
     server_is_read_only = sql.POSTGRES_READ_ONLY
     identify = sql.POSTGRES_IDENTIFY
 
@@ -256,22 +246,19 @@ class PostgreSQL(Link):
         self.execute(sql.POSTGRES_UPDATE, rows=rows, condition=condition, assignment=assignment)
 
     def preempt(self, row: Row) -> str:
-        sessions = self.query(sql.POSTGRES_FENCED_SESSIONS, row=self.literal(row.name))
-        if not sessions:
-            sessions = self.query(sql.POSTGRES_ROW_LOCKERS, row=self.literal(row.name))
-            if sessions and not _fenced_by_release_030(row, sessions):
-                return _other_session(row, self._session_name(int(sessions[0][0])))
-        blocker = _other_session(row, "a prepared transaction, or one that has just ended")
-        for pid, transaction, *_ in sessions:
-            blocker = self._terminated(
+        name = self.literal(row.name)
+        blockers = [
+            self._terminated(
                 row, "pg_signal_backend", sql.POSTGRES_TERMINATE, pid=int(pid), transaction=self.literal(transaction),
-                row=self.literal(row.name), epoch=row.token,
+                row=name, epoch=row.token,
             )
-        return blocker
-
-    def _session_name(self, pid: int) -> str:
-        details = self.query(sql.POSTGRES_DESCRIBE, pid=pid)
-        return f"session {pid} ({details[0][0] if details else ''})"
+            for pid, transaction in self.query(sql.POSTGRES_FENCED_SESSIONS, row=name)
+        ]
+        if blockers:
+            return blockers[0]
+        for session, in self.query(sql.POSTGRES_DESCRIBE, condition=self.expand(sql.POSTGRES_IS_ROW_LOCKER, row=name)):
+            return _other_session(row, f"session {session}")
+        return _other_session(row, "a session that an administrator can find in pg_locks or pg_prepared_xacts")
 
     def transacting(self) -> AbstractContextManager[None]:
         return attribute(self.connection, "autocommit", False)
@@ -312,7 +299,7 @@ class MySQL(Link):
     """
 
     kind = "mysql"
-    tables = sql.MYSQL_TABLES
+    schema = sql.MYSQL_TABLE
     server_is_read_only = sql.MYSQL_READ_ONLY
     identify = sql.MYSQL_IDENTIFY
     unless_present = " ON DUPLICATE KEY UPDATE epoch = epoch"
@@ -348,32 +335,15 @@ class MySQL(Link):
             self._terminated(row, "CONNECTION_ADMIN", sql.MYSQL_TERMINATE, lock=lock)
             for lock, holder in zip(locks, holders) if holder
         ]
-        return blockers[0] if blockers else self._preempt_by_mark(row)
-
-    def _preempt_by_mark(self, row: Row) -> str:
-        """Handles a transaction without the named lock: one of release 0.3.0, or of 0.4.0 just before its COMMIT.
-
-        Its session's id stays in the row after the commit, so only an uncommitted one identifies the holder.
-        """
-        first, committed, last = [self._mark(row, level) for level in ("UNCOMMITTED", "COMMITTED", "UNCOMMITTED")]
-        session = int(first[0][0]) if first and committed else 0
-        if session and first == last != committed:
-            return self._terminated(row, "CONNECTION_ADMIN", f"KILL {session}")
-        if session and not row.layout:
-            return f"the earlier owner {row.worker} of release 0.3.0 probably blocks in session {session}; end it"
-        return _other_session(row, f"a session that is not a worker's{self._likely_lockers()}")
+        return blockers[0] if blockers else _other_session(row, self._likely_lockers())
 
     def _likely_lockers(self) -> str:
-        oldest = []
+        oldest = ""
         with suppress(Exception):  # the query needs the privilege PROCESS
-            oldest = [str(session) for session, in self.query(sql.MYSQL_OLDEST_LOCKERS)]
+            oldest = ", ".join(str(session) for session, in self.query(sql.MYSQL_OLDEST_LOCKERS))
         if not oldest:
-            return ", which an administrator can find in information_schema.innodb_trx"
-        return f" (the oldest with row locks: session {', '.join(oldest)})"
-
-    def _mark(self, row: Row, level: str) -> list[tuple[Any, ...]]:
-        self.execute(f"SET TRANSACTION ISOLATION LEVEL READ {level}")  # for the next statement only
-        return self.query(sql.MYSQL_READ_MARK, row=self.literal(row.name), epoch=row.token)
+            return "a session that is not a worker's, which an administrator can find in information_schema.innodb_trx"
+        return f"a session that is not a worker's (the oldest with row locks: session {oldest})"
 
     @contextmanager
     def transacting(self) -> Iterator[None]:
@@ -437,7 +407,7 @@ class MySQL(Link):
 
 class SQLite(Link):
     kind = "sqlite"
-    tables = sql.SQLITE_TABLES
+    schema = sql.SQLITE_TABLE
     server_is_read_only = "0"
     identify = sql.SQLITE_IDENTIFY
     empty = "X''"

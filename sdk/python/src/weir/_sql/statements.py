@@ -2,7 +2,7 @@
 
 TABLE = "weir_shard_fence"
 
-READ_ROWS = "SELECT table_name, epoch, claim, run, cluster, session FROM weir_shard_fence WHERE ${condition}"
+READ_ROWS = "SELECT table_name, epoch, claim, cluster, session FROM weir_shard_fence WHERE ${condition}"
 READ_NEXT_LAYOUT = """SELECT table_name FROM weir_shard_fence WHERE table_name >= ${from} AND table_name < ${to}
 ORDER BY table_name LIMIT 1"""
 INSERT_ROW = """INSERT INTO weir_shard_fence
@@ -10,7 +10,7 @@ INSERT_ROW = """INSERT INTO weir_shard_fence
 VALUES (${row}, ${empty}, ${token}, 0, ${cluster}, ${group}, ${layout}, '0', 0, ${worker}, 0)"""
 PUBLISH_CONDITION = "cluster = ${cluster} AND epoch < ${token}"
 PUBLISH_ASSIGNMENT = "epoch = ${token}, claim = 0, run = ${layout}, session = ${worker}, released = 0"
-REVOKE_CONDITION = "cluster = ${cluster} AND run = ${other_layout} AND epoch < ${below} AND claim = 0"
+REVOKE_CONDITION = "cluster = ${cluster} AND run = ${other_layout} AND epoch < ${token} AND claim = 0"
 REVOKE_ASSIGNMENT = "claim = 1"
 READ_CLAIMS = """SELECT table_name, epoch, claim, cluster, session, ${read_only} FROM weir_shard_fence
 WHERE table_name IN (${rows}) OR (claim = 0 OR epoch > ${below})
@@ -18,14 +18,11 @@ WHERE table_name IN (${rows}) OR (claim = 0 OR epoch > ${below})
 OWN_ROW = """table_name = ${owner_row} AND start_key = ${empty} AND cluster = ${cluster} AND epoch = ${token}
 AND claim = 0 AND released = 0"""
 
-POSTGRES_TABLES = (
-    'CREATE TABLE IF NOT EXISTS weir_shard_fence_lock (table_name TEXT COLLATE "C" NOT NULL PRIMARY KEY)',
-    """CREATE TABLE IF NOT EXISTS weir_shard_fence (
+POSTGRES_TABLE = """CREATE TABLE IF NOT EXISTS weir_shard_fence (
   table_name TEXT COLLATE "C" NOT NULL, start_key BYTEA NOT NULL, end_key BYTEA, epoch BIGINT NOT NULL,
   claim BIGINT NOT NULL, cluster TEXT NOT NULL, changefeed TEXT NOT NULL, run BIGINT NOT NULL, resume_ts TEXT NOT NULL,
   resume_stage SMALLINT NOT NULL, session TEXT NOT NULL, released SMALLINT NOT NULL, PRIMARY KEY (table_name, start_key)
-)""",
-)
+)"""
 POSTGRES_READ_ONLY = "pg_is_in_recovery() OR current_setting('default_transaction_read_only') = 'on'"
 POSTGRES_HOLD = """SELECT pg_try_advisory_xact_lock_shared(hashtextextended(table_name, tableoid::bigint)),
   set_config('idle_in_transaction_session_timeout', ${idle}, true)
@@ -47,11 +44,10 @@ POSTGRES_INSTALL = """DO $install$
 DECLARE
   home text := (SELECT relnamespace::regnamespace FROM pg_class WHERE oid = 'weir_shard_fence'::regclass);
   keeper text := (SELECT relowner::regrole FROM pg_class WHERE oid = 'weir_shard_fence'::regclass);
-  of_hold text := 'owner_row text, own_cluster text, token bigint, idle text';
   f record;
 
   hold text := format($hold$
-DECLARE ignored text;
+DECLARE fence oid := %1$L::regclass; ignored text;
 BEGIN
   IF pg_is_in_recovery() OR current_setting('default_transaction_read_only') = 'on' THEN
     RAISE read_only_sql_transaction USING MESSAGE = 'the server is read-only, so it may be an outdated copy';
@@ -59,46 +55,31 @@ BEGIN
   IF idle <> '' THEN
     ignored := set_config('idle_in_transaction_session_timeout', idle, true);
   END IF;
+  IF current_setting('transaction_isolation') = 'read committed' THEN
+    ignored := pg_advisory_xact_lock_shared(hashtextextended(owner_row, fence::bigint));
+    PERFORM FROM %1$s
+    WHERE table_name = owner_row AND cluster = own_cluster AND epoch = token AND claim = 0 AND tableoid = fence;
+    IF FOUND THEN RETURN; END IF;
+  END IF;
   LOCK %1$s IN ACCESS SHARE MODE;
   ignored := pg_advisory_xact_lock_shared(hashtextextended(owner_row, to_regclass(%1$L)::oid::bigint));
-  IF current_setting('transaction_isolation') = 'read committed' THEN
-    PERFORM FROM %1$s WHERE table_name = owner_row AND start_key = ''
-      AND cluster = own_cluster AND epoch = token AND claim = 0 AND released = 0;
-  ELSE
-    PERFORM FROM %1$s WHERE table_name = owner_row AND start_key = ''
-      AND cluster = own_cluster AND epoch = token AND claim = 0 AND released = 0 FOR SHARE;
-  END IF;$hold$, home || '.weir_shard_fence');
-
-  reject text := $reject$
+  PERFORM FROM %1$s WHERE table_name = owner_row AND cluster = own_cluster AND epoch = token AND claim = 0 FOR SHARE;
   IF NOT FOUND THEN
     RAISE SQLSTATE 'WR001' USING MESSAGE = 'the row of this shard in weir_shard_fence does not have this token';
   END IF;
-END$reject$;
+END$hold$, home || '.weir_shard_fence');
 
   exclude text := $exclude$
-DECLARE key bigint := hashtextextended(OLD.table_name, TG_RELID::bigint);
 BEGIN
-  IF OLD.table_name ~ '^[^:]*/' AND NOT pg_try_advisory_xact_lock(key) THEN
-    IF strpos(current_query(), 'SKIP LOCKED') > 0 THEN
-      RETURN NULL;
-    END IF;
-    BEGIN
-      PERFORM pg_terminate_backend(holder.pid) FROM pg_locks holder, pg_locks own
-      WHERE own.pid = pg_backend_pid() AND own.relation = to_regclass(TG_RELID::regclass || '_lock')
-        AND own.mode = 'RowShareLock' AND holder.database = own.database AND holder.locktype = 'advisory'
-        AND holder.mode = 'ShareLock' AND holder.objsubid = 1
-        AND (holder.classid::bigint << 32 | holder.objid::bigint) = key;
-    EXCEPTION WHEN insufficient_privilege THEN
-    END;
-    PERFORM pg_advisory_xact_lock(key);
+  IF OLD.table_name ~ '^[^:]*/' THEN
+    PERFORM pg_advisory_xact_lock(hashtextextended(OLD.table_name, TG_RELID::bigint));
   END IF;
   RETURN CASE TG_OP WHEN 'DELETE' THEN OLD ELSE NEW END;
 END$exclude$;
 BEGIN
   LOCK weir_shard_fence IN SHARE ROW EXCLUSIVE MODE;
   FOR f IN SELECT * FROM (VALUES
-    ('weir_shard_hold_v2', of_hold, 'void', hold || reject),
-    ('weir_shard_hold', of_hold, 'boolean', hold || ' RETURN FOUND; END'),
+    ('weir_shard_hold_v2', 'owner_row text, own_cluster text, token bigint, idle text', 'void', hold),
     ('weir_shard_exclude', '', 'trigger', exclude)
   ) AS functions (name, parameters, result, body)
   LOOP
@@ -124,29 +105,14 @@ WHERE locktype = 'advisory' AND objsubid = 1 AND mode = 'ShareLock' AND granted 
 POSTGRES_TERMINATE = """SELECT pg_terminate_backend(pid) FROM pg_locks
 WHERE pid = ${pid} AND virtualxid = ${transaction}
   AND EXISTS (SELECT FROM weir_shard_fence WHERE table_name = ${row} AND epoch = ${epoch})"""
-POSTGRES_ROW_LOCKERS = """WITH locked AS (
-  SELECT f.xmax AS id, f.tableoid AS fence, mxid_age(f.xmax) BETWEEN 1 AND mxid_age(c.relminmxid) AS maybe_multi
-  FROM weir_shard_fence f JOIN pg_class c ON c.oid = f.tableoid WHERE f.table_name = ${row}
-), lockers AS (
-  SELECT id, false AS multi FROM locked
-  UNION ALL SELECT m.xid, true FROM locked, pg_get_multixact_members(CASE WHEN maybe_multi THEN id END) m
-), locks AS MATERIALIZED (SELECT * FROM pg_locks WHERE granted AND pid IS NOT NULL AND mode <> 'SIReadLock')
-SELECT t.pid, t.virtualtransaction, multi,
-  bool_and(r.relation = fence AND r.mode IN ('AccessShareLock', 'RowShareLock'))
-FROM locked, lockers, locks t, locks r
-WHERE t.transactionid = lockers.id AND t.mode = 'ExclusiveLock' AND r.pid = t.pid
-  AND r.relation IN (fence, to_regclass('weir_shard_fence_lock')::oid)
-GROUP BY 1, 2, 3"""
-POSTGRES_DESCRIBE = """SELECT concat_ws(', ', 'user ' || usename, 'application ' || nullif(application_name, ''),
-  'client ' || host(client_addr))
-FROM pg_stat_activity WHERE pid = ${pid}"""
+POSTGRES_DESCRIBE = """SELECT pid || ' (' || concat_ws(', ', 'user ' || usename,
+  'application ' || nullif(application_name, ''), 'client ' || host(client_addr)) || ')'
+FROM pg_stat_activity WHERE ${condition}"""
+POSTGRES_IS_ROW_LOCKER = "backend_xid = (SELECT xmax FROM weir_shard_fence WHERE table_name = ${row} LIMIT 1)"
 
 MYSQL_OLDEST_LOCKERS = """SELECT trx_mysql_thread_id FROM information_schema.innodb_trx WHERE trx_rows_locked > 0
 ORDER BY trx_started LIMIT 3"""
-MYSQL_TABLES = (
-    """CREATE TABLE IF NOT EXISTS weir_shard_fence_lock (table_name VARCHAR(255) CHARACTER SET utf8mb4
-  COLLATE utf8mb4_bin NOT NULL PRIMARY KEY) ENGINE = InnoDB ROW_FORMAT = DYNAMIC""",
-    """CREATE TABLE IF NOT EXISTS weir_shard_fence (
+MYSQL_TABLE = """CREATE TABLE IF NOT EXISTS weir_shard_fence (
   table_name VARCHAR(255) CHARACTER SET utf8mb4 COLLATE utf8mb4_bin NOT NULL, start_key VARBINARY(2000) NOT NULL,
   end_key VARBINARY(2000), epoch BIGINT NOT NULL, claim BIGINT NOT NULL,
   cluster TEXT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin NOT NULL,
@@ -154,8 +120,7 @@ MYSQL_TABLES = (
   resume_ts VARCHAR(20) NOT NULL, resume_stage SMALLINT NOT NULL,
   session TEXT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin NOT NULL, released SMALLINT NOT NULL,
   backend BIGINT UNSIGNED NOT NULL DEFAULT 0, PRIMARY KEY (table_name, start_key)
-) ENGINE = InnoDB ROW_FORMAT = DYNAMIC""",
-)
+) ENGINE = InnoDB ROW_FORMAT = DYNAMIC"""
 MYSQL_READ_ONLY = """CAST(@@read_only AS CHAR) NOT IN ('0', 'OFF')
   OR CAST(@@innodb_read_only AS CHAR) NOT IN ('0', 'OFF')"""
 MYSQL_LOCK = "SHA2(CONCAT(CAST(DATABASE() AS BINARY), '/', ${row}, '/', ${epoch}), 256)"
@@ -170,24 +135,18 @@ WHERE table_name IN (${rows}) AND start_key = '' AND ${condition} FOR UPDATE SKI
 MYSQL_UPDATE = """UPDATE weir_shard_fence FORCE INDEX (PRIMARY) SET ${assignment}
 WHERE table_name IN (${rows}) AND start_key = '' AND ${condition} AND ${free}"""
 MYSQL_TERMINATE = "KILL IS_USED_LOCK(${lock})"
-MYSQL_READ_MARK = """SELECT backend, resume_ts FROM weir_shard_fence
-WHERE table_name = ${row} AND start_key = '' AND epoch = ${epoch}"""
 
-SQLITE_TABLES = (
-    "CREATE TABLE IF NOT EXISTS weir_shard_fence_lock (table_name TEXT NOT NULL PRIMARY KEY)",
-    """CREATE TABLE IF NOT EXISTS weir_shard_fence (
+SQLITE_TABLE = """CREATE TABLE IF NOT EXISTS weir_shard_fence (
   table_name TEXT NOT NULL, start_key BLOB NOT NULL, end_key BLOB, epoch INTEGER NOT NULL, claim INTEGER NOT NULL,
   cluster TEXT NOT NULL, changefeed TEXT NOT NULL, run INTEGER NOT NULL, resume_ts TEXT NOT NULL,
   resume_stage INTEGER NOT NULL, session TEXT NOT NULL, released INTEGER NOT NULL, PRIMARY KEY (table_name, start_key)
-)""",
-)
+)"""
 SQLITE_HOLD = "UPDATE weir_shard_fence SET claim = 0 WHERE ${own}"
 SQLITE_UPDATE = "UPDATE weir_shard_fence SET ${assignment} WHERE table_name IN (${rows}) AND ${condition}"
 
-POSTGRES_IDENTIFY = """SELECT system_identifier::text, relfilenode::text FROM pg_control_system(), pg_class
-WHERE oid = to_regclass('${table}')"""
-
-MYSQL_IDENTIFY = """SELECT CAST(@@server_id AS CHAR), CAST(COALESCE(UNIX_TIMESTAMP(create_time), 0) AS CHAR)
+POSTGRES_IDENTIFY = """SELECT concat_ws('/', system_identifier, current_database(), current_setting('search_path')),
+  coalesce(pg_relation_filenode(to_regclass('${table}'))::bigint, 0) FROM pg_control_system()"""
+MYSQL_IDENTIFY = """SELECT CONCAT_WS('/', @@server_id, @@hostname, @@port, DATABASE()),
+  CAST(COALESCE(MAX(COALESCE(UNIX_TIMESTAMP(create_time), 1)), 0) AS UNSIGNED)
 FROM information_schema.tables WHERE table_schema = DATABASE() AND table_name = '${table}'"""
-
-SQLITE_IDENTIFY = """SELECT '', '' FROM pragma_table_info('${table}') LIMIT 1"""
+SQLITE_IDENTIFY = "SELECT '', EXISTS (SELECT 1 FROM pragma_table_info('${table}'))"

@@ -289,10 +289,11 @@ class PlacementPosition(_message.Message):
     def __init__(self, dispatcher: _Optional[int] = ..., epoch: _Optional[int] = ..., position: _Optional[_Union[_common_pb2.Position, _Mapping]] = ...) -> None: ...
 
 class PlacementReport(_message.Message):
-    __slots__ = ["detail", "fatal", "newer_token", "parts", "placement", "reason", "what"]
+    __slots__ = ["detail", "fatal", "newer_token", "notes", "parts", "placement", "reason", "what"]
     DETAIL_FIELD_NUMBER: _ClassVar[int]
     FATAL_FIELD_NUMBER: _ClassVar[int]
     NEWER_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    NOTES_FIELD_NUMBER: _ClassVar[int]
     PARTS_FIELD_NUMBER: _ClassVar[int]
     PLACEMENT_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
@@ -300,11 +301,12 @@ class PlacementReport(_message.Message):
     detail: str
     fatal: bool
     newer_token: int
+    notes: str
     parts: _common_pb2.ErrorParts
     placement: PlacementPosition
     reason: str
     what: ReportKind
-    def __init__(self, placement: _Optional[_Union[PlacementPosition, _Mapping]] = ..., what: _Optional[_Union[ReportKind, str]] = ..., reason: _Optional[str] = ..., detail: _Optional[str] = ..., fatal: bool = ..., parts: _Optional[_Union[_common_pb2.ErrorParts, _Mapping]] = ..., newer_token: _Optional[int] = ...) -> None: ...
+    def __init__(self, placement: _Optional[_Union[PlacementPosition, _Mapping]] = ..., what: _Optional[_Union[ReportKind, str]] = ..., reason: _Optional[str] = ..., detail: _Optional[str] = ..., fatal: bool = ..., parts: _Optional[_Union[_common_pb2.ErrorParts, _Mapping]] = ..., newer_token: _Optional[int] = ..., notes: _Optional[str] = ...) -> None: ...
 
 class RegisterRequest(_message.Message):
     __slots__ = ["address", "boot_id", "clock_class", "cluster", "failsafe_ms", "gone", "group", "header", "highest_generation", "labels", "lease_ms", "lock_device", "lock_inode", "node", "protocol", "receipts", "resizable", "warm_up_ms", "weight"]
@@ -524,11 +526,12 @@ class Watchers(_message.Message):
     def __init__(self, transactions: bool = ..., progress_deadline_ms: _Optional[int] = ..., lag_limit_ms: _Optional[int] = ...) -> None: ...
 
 class Work(_message.Message):
-    __slots__ = ["changefeed", "changefeed_id", "cursors", "group", "origin", "predecessors", "run", "schema", "shard", "shard_count", "sink", "sink_fenced", "sink_max_write_ms", "source", "source_id", "span", "start", "sync_point_after", "sync_point_every", "table", "table_id", "trigger"]
+    __slots__ = ["changefeed", "changefeed_id", "cursors", "group", "notes", "origin", "predecessors", "run", "schema", "shard", "shard_count", "sink", "sink_fenced", "sink_max_write_ms", "source", "source_id", "span", "start", "sync_point_after", "sync_point_every", "table", "table_id", "trigger"]
     CHANGEFEED_FIELD_NUMBER: _ClassVar[int]
     CHANGEFEED_ID_FIELD_NUMBER: _ClassVar[int]
     CURSORS_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
+    NOTES_FIELD_NUMBER: _ClassVar[int]
     ORIGIN_FIELD_NUMBER: _ClassVar[int]
     PREDECESSORS_FIELD_NUMBER: _ClassVar[int]
     RUN_FIELD_NUMBER: _ClassVar[int]
@@ -551,6 +554,7 @@ class Work(_message.Message):
     changefeed_id: int
     cursors: str
     group: str
+    notes: str
     origin: _common_pb2.Position
     predecessors: str
     run: int
@@ -569,7 +573,7 @@ class Work(_message.Message):
     table: str
     table_id: int
     trigger: bool
-    def __init__(self, changefeed: _Optional[str] = ..., run: _Optional[int] = ..., source: _Optional[str] = ..., sink: _Optional[str] = ..., sink_fenced: bool = ..., sink_max_write_ms: _Optional[int] = ..., schema: _Optional[str] = ..., table: _Optional[str] = ..., table_id: _Optional[int] = ..., span: _Optional[_Union[_common_pb2.Span, _Mapping]] = ..., start: _Optional[_Union[_common_pb2.Position, _Mapping]] = ..., changefeed_id: _Optional[int] = ..., trigger: bool = ..., sync_point_every: _Optional[int] = ..., sync_point_after: _Optional[_Union[_common_pb2.Position, _Mapping]] = ..., origin: _Optional[_Union[_common_pb2.Position, _Mapping]] = ..., group: _Optional[str] = ..., shard: _Optional[str] = ..., shard_count: _Optional[int] = ..., source_id: _Optional[int] = ..., predecessors: _Optional[str] = ..., cursors: _Optional[str] = ...) -> None: ...
+    def __init__(self, changefeed: _Optional[str] = ..., run: _Optional[int] = ..., source: _Optional[str] = ..., sink: _Optional[str] = ..., sink_fenced: bool = ..., sink_max_write_ms: _Optional[int] = ..., schema: _Optional[str] = ..., table: _Optional[str] = ..., table_id: _Optional[int] = ..., span: _Optional[_Union[_common_pb2.Span, _Mapping]] = ..., start: _Optional[_Union[_common_pb2.Position, _Mapping]] = ..., changefeed_id: _Optional[int] = ..., trigger: bool = ..., sync_point_every: _Optional[int] = ..., sync_point_after: _Optional[_Union[_common_pb2.Position, _Mapping]] = ..., origin: _Optional[_Union[_common_pb2.Position, _Mapping]] = ..., group: _Optional[str] = ..., shard: _Optional[str] = ..., shard_count: _Optional[int] = ..., source_id: _Optional[int] = ..., predecessors: _Optional[str] = ..., cursors: _Optional[str] = ..., notes: _Optional[str] = ...) -> None: ...
 
 class ReportKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = []
