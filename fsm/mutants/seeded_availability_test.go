@@ -7,9 +7,9 @@ func availabilityBugs() []seededBug {
 			mutant: mutant{
 				id: "slow-takeover", breaks: "every takeover of a shard in the database takes 8 s",
 				file: "shards/shardsql/claim.go",
-				old:  "sweep := l.sweepOf(c.shard)\n",
+				old:  "pause := backoff{",
 				new: "if err := clock.Sleep(ctx, c.shard.Worker().Timers, max(0, 8*time.Second-c.age())); err != nil {\n\t\treturn err\n\t}\n" +
-					"\tsweep := l.sweepOf(c.shard)\n",
+					"\tpause := backoff{",
 			},
 			workload: "workers of a shard group write to PostgreSQL", fault: "moves, kills, pauses and partitions",
 			show: byRun("shard-faults --short", "every shard has a working owner"),
