@@ -26,6 +26,7 @@ type logStore struct {
 	background atomic.Pointer[backgroundWrite]
 
 	last     atomic.Uint64 // the last index that this process has been given to store
+	covered  atomic.Uint64 // the index of the last snapshot that this process has stored
 	sizes    logSizes
 	appended event // fires after last has changed
 }
@@ -76,7 +77,12 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 	return nil
 }
 
-// DeleteRange compacts the head of the log or truncates its tail.
+// compactAtOnce bounds the entries that one write deletes. The oldest ones may have left the page cache, and the store then reads a
+// page for nearly each of them, while every commit waits and the write's deadline runs.
+const compactAtOnce = 128
+
+// DeleteRange compacts the head of the log or truncates its tail. Entries that a snapshot covers go in small writes, oldest first, so a
+// crash in between leaves what a smaller compaction would have left.
 func (s *logStore) DeleteRange(first, last uint64) error {
 	if first == 0 {
 		return nil // the log is empty
@@ -84,7 +90,20 @@ func (s *logStore) DeleteRange(first, last uint64) error {
 	if err := s.awaitDurable(last); err != nil {
 		return err
 	}
-	return s.guard.write("deleting log entries", func() error { return s.LogStore.DeleteRange(first, last) })
+	for {
+		head, err := s.FirstIndex()
+		if err != nil {
+			return err
+		}
+		through := head + compactAtOnce - 1
+		if isCompaction := first <= head && through <= s.covered.Load(); !isCompaction || through >= last {
+			through = last
+		}
+		err = s.guard.write("deleting log entries", func() error { return s.LogStore.DeleteRange(first, through) })
+		if err != nil || through == last {
+			return err
+		}
+	}
 }
 
 // stableStore holds Raft's term and vote.

@@ -188,7 +188,7 @@ func start(cfg Config, known *identityStore, parts Parts) (*Node, error) {
 	logs := logCache{cache, n.logs}
 	n.guard = guard
 	n.stable = &stableStore{StableStore: parts.Stable, logs: n.logs, guard: guard, faults: cfg.Faults}
-	n.snaps = &snapshotStore{SnapshotStore: parts.Snapshots, logs: logs}
+	n.snaps = &snapshotStore{SnapshotStore: parts.Snapshots, logs: logs, covered: &n.logs.covered}
 	n.inbox = newInbox(n, logs)
 	n.progress = newProgressWire(parts.Wire, cfg.Clock)
 	n.transport = &transport{wire: inboxWire{n.progress, n.inbox}, logs: n.logs, faults: cfg.Faults}

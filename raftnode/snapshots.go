@@ -11,6 +11,7 @@ type snapshotStore struct {
 	raft.SnapshotStore
 	logs    raft.LogStore
 	running atomic.Bool
+	covered *atomic.Uint64 // see logStore
 }
 
 // List returns the snapshots, newest first. While Raft starts it returns only the newest: falling back to an older one
@@ -31,12 +32,12 @@ func (s *snapshotStore) Create(
 	if err != nil {
 		return nil, err
 	}
-	return &supersedingSink{SnapshotSink: sink, logs: s.logs, index: index, term: term}, nil
+	return &supersedingSink{SnapshotSink: sink, store: s, index: index, term: term}, nil
 }
 
 type supersedingSink struct {
 	raft.SnapshotSink
-	logs        raft.LogStore
+	store       *snapshotStore
 	index, term uint64
 }
 
@@ -44,5 +45,6 @@ func (s *supersedingSink) Close() error {
 	if err := s.SnapshotSink.Close(); err != nil {
 		return err
 	}
-	return discardSuperseded(s.logs, s.index, s.term)
+	s.store.covered.Store(s.index)
+	return discardSuperseded(s.store.logs, s.index, s.term)
 }
