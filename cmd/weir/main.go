@@ -39,7 +39,8 @@ func run() int {
 	return cli.Run(ctx, cli.Env{
 		Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Terminal: terminal(), User: userName(), Getenv: os.Getenv,
 		Interactive: interactive(), Certificates: cli.PackagedCertificates,
-		Connect: client.New, Server: serve.ServerWaitingForSpace, Agent: serve.Agent, Supervise: serve.Supervise, Dev: dev.Run,
+		Connect: client.New, Server: withinMemoryLimit(serve.ServerWaitingForSpace), Agent: withinMemoryLimit(serve.Agent),
+		Supervise: serve.Supervise, Dev: dev.Run,
 	}, os.Args[1:])
 }
 
