@@ -70,7 +70,7 @@ func isolated(t *testing.T, test func(*testing.T), env ...string) {
 	}
 	dir, err := os.MkdirTemp("", "weir-operations-") //nolint:usetesting // kept after a failure
 	require.NoError(t, err)
-	timeout := "-test.timeout=" + (12*time.Minute + soakTime(t)).String()
+	timeout := "-test.timeout=" + (12*time.Minute + 2*soakTime(t)).String()
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.v", timeout, "-test.run=^"+strings.ReplaceAll(t.Name(), "/", "$/^")+"$")
 	cmd.Env = append(append(os.Environ(), env...), binaryVar+"="+process.Weir(t), workDirVar+"="+dir)
 	output := filepath.Join(dir, "test.out")

@@ -22,6 +22,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/testing/process"
 )
 
@@ -65,8 +66,6 @@ func startSoak(t *testing.T) *soak {
 	s.stop("n2")
 	s.weir("node", "remove", "n2")
 	s.lead("s1")
-	// Growth up to a limit looks like a leak, and this run would take eight hours and two hours to reach the default ones.
-	s.weir("policy", "set", "keep_history=10000", "keep_barriers=100")
 
 	pg := startPostgres(t)
 	s.feed = pg.newPair("feed", "orders")
@@ -74,12 +73,26 @@ func startSoak(t *testing.T) *soak {
 		"CREATE TABLE log_0 PARTITION OF log FOR VALUES IN (0)")
 	s.weir("source", "install", pg.uri("feed"))
 	s.weir("changefeed", "create", "feed", "--source", pg.uri("feed"), "--sink", pg.uri("feed_copy"), "--table=orders", "--table=log*", "--timeout=1m")
+	s.reachRetentionLimits()
 	s.app = pg.create("app")
 	s.exec("CREATE TABLE events (id bigserial PRIMARY KEY, language text, bucket int, handled int DEFAULT 0)")
 	s.fleet = startFleet(s.testCluster, pg.uri("app"))
 	s.background("watch", "admin.operator", "watch")
 	s.meter = newSoakMeter(s.testCluster, map[string]*sql.DB{"app": s.app, "sink": s.feed.sink})
 	return s
+}
+
+// reachRetentionLimits precedes the run, because growth up to a limit looks like a leak, and the chores would take eight hours for it.
+func (s *soak) reachRetentionLimits() {
+	policy := fsm.DefaultPolicy()
+	g := s.startIdleGroup(int(policy.KeepHistory / policy.KeepHistoryEach))
+	g.fillRetention()
+	g.stop()
+	s.weir("group", "remove", g.name, "--yes", "--timeout=1m")
+	for range policy.KeepBarriers {
+		s.feed.exec("TRUNCATE log_0")
+	}
+	s.weir("changefeed", "wait", "feed", "--timeout=5m")
 }
 
 func (c *testCluster) restartWith(name string, flags ...string) {
