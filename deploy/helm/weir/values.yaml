@@ -16,7 +16,7 @@ server:
   # Empty means the cluster's default class.
   storageClass: ""
   resources:
-    requests: {cpu: 200m, memory: 256Mi}
+    requests: {cpu: 200m, memory: 512Mi}
   # With false, servers share a node if there are too few. Set it in production, where one node must not hold a majority.
   requireSeparateNodes: false
   # Further flags of `weir server`, such as --timing-multiplier=3.
