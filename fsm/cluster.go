@@ -21,7 +21,8 @@ const (
 	Level6 = 6
 	// Level7 records which cursors each shard has used, and lets a user park a shard.
 	Level7 = 7
-	// Level8 deletes the text of workers that earlier releases have stored. It is not released yet.
+	// Level8 deletes the text of workers that earlier releases have stored, and stops changefeeds without a pattern from taking new tables.
+	// It is not released yet.
 	Level8 = 8
 	// HighestLevel is the highest level that this version understands. Release 0.6.0 froze level 7: changes to Apply go into level 8.
 	HighestLevel = Level8
@@ -81,6 +82,7 @@ func (m *SetFeatureLevel) apply(s *State, _ entryContext) Verdict {
 	}
 	if s.meta.Level < Level8 && m.Level >= Level8 {
 		s.removeWorkerText()
+		s.limitScopesToNames()
 	}
 	needsOrigins := !s.atLevel(Level4) && m.Level >= Level4
 	s.meta.Level = m.Level

@@ -23,6 +23,35 @@ type Scope struct {
 	Exclude PatternList
 }
 
+// NoPattern begins the scope of a changefeed that has been given only names, or no table at all. It matches no table that can be
+// replicated, and keeps that scope from being zero.
+const NoPattern = reservedPrefix + "none"
+
+// NamesSelectOnlyThemselves reports whether a changefeed without a pattern takes only the tables that the user names. That holds for the
+// built-in sources, whose databases have other tables too, unless the URI asks for all. A custom source announces only what its program chooses.
+func NamesSelectOnlyThemselves(source string) bool {
+	isBuiltIn := HasSlot(source) || strings.HasPrefix(source, "wal2json:")
+	return isBuiltIn && !slices.Contains(sourceOption(source, "new_tables"), "add")
+}
+
+// limitScopesToNames is called when the level rises to [Level8]. A barrier whose write is under way may leave an empty replica behind.
+func (s *State) limitScopesToNames() {
+	for _, feed := range slices.Collect(s.Changefeeds()) {
+		if feed.Scope != (Scope{}) || !NamesSelectOnlyThemselves(feed.Source) {
+			continue
+		}
+		var tables []TableSpec
+		for t := range s.Tables(feed.ID) {
+			if t.isLive() {
+				tables = append(tables, TableSpec{Schema: t.Schema, Name: t.Name})
+			}
+		}
+		feed.Scope.Include = NoPattern
+		feed.Scope = s.extendedScope(feed, Scope{}, tables)
+		s.setChangefeed(feed)
+	}
+}
+
 // Joins reports whether a new table of this name would join the changefeed.
 func (f *Changefeed) Joins(ref TableRef) bool { return f.selector().joins(ref) }
 

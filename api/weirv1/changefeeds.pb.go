@@ -155,9 +155,9 @@ func (HealthState) EnumDescriptor() ([]byte, []int) {
 type NewTables int32
 
 const (
-	// As the source URI says; by default they join.
+	// As the source URI says; by default they join if the changefeed's patterns or names select them.
 	NewTables_NEW_TABLES_UNSPECIFIED NewTables = 0
-	// They join unless they are excluded.
+	// If the changefeed has no pattern, all join unless they are excluded.
 	NewTables_NEW_TABLES_ADD NewTables = 1
 	// They do not join. Needs pgoutput.
 	NewTables_NEW_TABLES_IGNORE NewTables = 2
@@ -1252,7 +1252,7 @@ type CreateChangefeedRequest struct {
 	// Upper bound on the duration of one write to an unfenced sink.
 	SinkMaxWriteMs uint32    `protobuf:"varint,6,opt,name=sink_max_write_ms,json=sinkMaxWriteMs,proto3" json:"sink_max_write_ms,omitempty"`
 	Start          *Position `protobuf:"bytes,7,opt,name=start,proto3" json:"start,omitempty"`
-	// May be empty: AddTables and the source's DDL events can add tables later.
+	// May be empty: AddTables and the DDL events of a custom source can add tables later.
 	Tables []*TableSpec `protobuf:"bytes,8,rep,name=tables,proto3" json:"tables,omitempty"`
 	// Sync point interval in ts units; 0 disables sync points. There is one at each multiple above the start position.
 	SyncPointEvery uint64     `protobuf:"varint,9,opt,name=sync_point_every,json=syncPointEvery,proto3" json:"sync_point_every,omitempty"`
@@ -1266,7 +1266,7 @@ type CreateChangefeedRequest struct {
 	// Needs pgoutput.
 	Exclude []string `protobuf:"bytes,14,rep,name=exclude,proto3" json:"exclude,omitempty"`
 	// Planning adds the patterns in tables, so only a client that expands patterns itself needs this. Ignored below feature
-	// level 4. Without patterns, every new table joins.
+	// level 4. Without patterns, a built-in source replicates only the named tables.
 	Patterns *TablePatterns `protobuf:"bytes,15,opt,name=patterns,proto3" json:"patterns,omitempty"`
 	// Needs feature level 4.
 	Placement     *PlacementRules `protobuf:"bytes,16,opt,name=placement,proto3" json:"placement,omitempty"`

@@ -657,7 +657,8 @@ func (x *AddTablesRequest) GetPatterns() *TablePatterns {
 // [SCHEMA.]NAME, where * stands for any text.
 type TablePatterns struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A changefeed also lists the names of the tables that were added to it without matching a pattern.
+	// A changefeed also lists the names of the tables that were added to it without matching a pattern. The entry weir_none matches no
+	// table, and marks a changefeed that was created without a pattern.
 	Include []string `protobuf:"bytes,1,rep,name=include,proto3" json:"include,omitempty"`
 	// These add to the exclude options of the source URI.
 	Exclude       []string `protobuf:"bytes,2,rep,name=exclude,proto3" json:"exclude,omitempty"`

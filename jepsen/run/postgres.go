@@ -168,13 +168,13 @@ func (p *postgres) tables(ctx context.Context) ([]string, error) {
 		"AND relname <> '"+keylessTable+"' ORDER BY 1")
 }
 
-// create creates the changefeed with the tables that the source has now.
+// create creates the changefeed with the tables that the source has now, and all later ones.
 func (p *postgres) create(ctx context.Context, flags ...string) error {
 	tables, err := p.tables(ctx)
 	if err != nil {
 		return err
 	}
-	args := []string{"changefeed", "create", benchFeed, "--source", p.upstream.uri, "--sink", withLedger(p.downstream.uri)}
+	args := []string{"changefeed", "create", benchFeed, "--source", p.upstream.uri, "--sink", withLedger(p.downstream.uri), "--new-tables", "add"}
 	for _, table := range tables {
 		if table == "pgbench_accounts" {
 			table += ",split=4"

@@ -50,8 +50,8 @@ func (c *Creation) CheckScope() (field, problem string) {
 // ScopedSource returns the source URI with NewTables and Exclude as options.
 func (c *Creation) ScopedSource() string {
 	source := c.Source
-	if c.NewTables == "ignore" {
-		source = withOption(source, optionNewTables, "ignore")
+	if c.NewTables != "" {
+		source = withOption(source, optionNewTables, c.NewTables)
 	}
 	return withOption(source, optionExclude, c.Exclude...)
 }

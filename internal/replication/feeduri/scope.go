@@ -68,7 +68,13 @@ func DescribeNewTables(source string, patterns Patterns) (include, exclude []str
 	if len(include) == 0 {
 		include = []string{"*.*"}
 	}
+	include = WithoutNoPattern(include)
 	return include, slices.Concat(optionsOf(source)[optionExclude], patterns.GetExclude())
+}
+
+// WithoutNoPattern returns the patterns that can match a table.
+func WithoutNoPattern(patterns []string) []string {
+	return slices.DeleteFunc(slices.Clone(patterns), func(pattern string) bool { return pattern == fsm.NoPattern })
 }
 
 // KeepScope returns the URI to store when a changefeed's source changes from current to next. Unless next has scope options

@@ -10,6 +10,7 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 	pgsink "github.com/weir-project/weir/dispatcher/sink/postgres"
 	"github.com/weir-project/weir/dispatcher/source/postgres"
+	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/shellword"
 	"github.com/weir-project/weir/internal/replication/feeduri"
 	"github.com/weir-project/weir/internal/replication/preflight"
@@ -75,12 +76,16 @@ func (c *check) patterns() *weirv1.TablePatterns {
 	if stored == nil || (len(stored.GetInclude()) == 0 && len(c.task.GetExisting()) > 0) {
 		return nil
 	}
-	if c.task.GetKind() == weirv1.TaskKind_TASK_KIND_CHECK_SOURCE { // the request is not planned, so its names are literal
-		return stored
+	include := stored.GetInclude()
+	if c.task.GetKind() != weirv1.TaskKind_TASK_KIND_CHECK_SOURCE { // the names of a request that is not planned are literal
+		include = slices.Concat(include, tablepattern.Among(c.task.GetTables(), c.specs))
 	}
-	return &weirv1.TablePatterns{
-		Include: slices.Concat(stored.GetInclude(), tablepattern.Among(c.task.GetTables(), c.specs)), Exclude: stored.GetExclude(),
+	onlyExcludes := len(c.task.GetTables()) == 0 && feeduri.ExcludesTables(c.task.GetSource())
+	createsWithNames := c.purpose == toCreate && len(include) == 0 && !onlyExcludes
+	if createsWithNames && fsm.NamesSelectOnlyThemselves(c.task.GetSource()) {
+		include = []string{fsm.NoPattern}
 	}
+	return &weirv1.TablePatterns{Include: include, Exclude: stored.GetExclude()}
 }
 
 // link is a changefeed between two PostgreSQL databases.
@@ -144,7 +149,7 @@ func (l *link) newTables() []string {
 	case l.creating || len(l.patterns.GetInclude()) == 0:
 		return []string{"*.*"}
 	default:
-		return l.patterns.GetInclude()
+		return feeduri.WithoutNoPattern(l.patterns.GetInclude())
 	}
 }
 

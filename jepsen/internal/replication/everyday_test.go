@@ -34,7 +34,7 @@ func (d *db) requireTables(t *testing.T, want ...string) {
 
 func TestEverydayDDLStopsNothing(t *testing.T) {
 	c, source, sink := pair(t, orders)
-	f := c.create(t, source, sink, "--table", "orders")
+	f := c.create(t, source, sink, "--table", "orders", "--new-tables", "add")
 	f.awaitEqual(t)
 	source.exec(t,
 		"CREATE TABLE request_log (at timestamptz, line text)", "INSERT INTO request_log VALUES (now(), 'GET /')",
@@ -74,7 +74,7 @@ func TestForeignRowsAtTheSink(t *testing.T) {
 	require.Contains(t, r.Message, "--existing-rows")
 	require.Equal(t, "2 of 2", sink.value(t, mine+"orders"))
 
-	f := c.create(t, source, sink, "--table", "orders", "--existing-rows", "replace")
+	f := c.create(t, source, sink, "--table", "orders", "--existing-rows", "replace", "--new-tables", "add")
 	f.awaitEqual(t, "orders")
 
 	require.Equal(t, "SINK_HAS_ROWS", c.rejected(t, "table", "add", f.name, "--table", "merged").Reason)

@@ -114,7 +114,7 @@ func TestFailover(t *testing.T) {
 			if test.older {
 				lagging = takeStandby(t, primary, source.at.User)
 			}
-			f := c.create(t, source, newDB(t, postgres), "--table", "orders")
+			f := c.create(t, source, newDB(t, postgres), "--table", "orders", "--new-tables", "add")
 			f.awaitEqual(t)
 			if !test.older {
 				slot, state := readAnchor(t, source, primary)

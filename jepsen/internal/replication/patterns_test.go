@@ -33,9 +33,23 @@ func TestPatternsDecideAtEveryCreateAndRename(t *testing.T) {
 	}
 }
 
+func TestNamesSelectOnlyThoseTables(t *testing.T) {
+	c, source, sink := pair(t, orders, ordersAs("users"), ordersAs("added"))
+	f := c.create(t, source, sink, "--table", "orders")
+	c.run(t, "table", "add", f.name, "--table", "added")
+	source.exec(t, "CREATE SCHEMA payroll", ordersAs("payroll.salaries"), "DROP TABLE added", ordersAs("added"),
+		ordersAs("users_new")+"; DROP TABLE users; ALTER TABLE users_new RENAME TO users")
+	f.awaitWatermark(t)
+	f.awaitEqual(t, "orders", "added")
+	require.Equal(t, "public.added public.orders", sink.value(t,
+		`SELECT string_agg(schemaname || '.' || tablename, ' ' ORDER BY schemaname, tablename) FROM pg_tables
+		WHERE schemaname IN ('public', 'payroll') AND tablename NOT LIKE 'weir%'`))
+	require.Empty(t, f.concerns(t))
+}
+
 func TestAnExcludedStagingTableIsSwappedIn(t *testing.T) {
 	c, source, sink := pair(t, orders)
-	f := c.create(t, source, sink, "--table", "orders", "--exclude", "tmp_*")
+	f := c.create(t, source, sink, "--table", "orders", "--exclude", "tmp_*", "--new-tables", "add")
 	f.awaitEqual(t)
 	source.exec(t, ordersAs("tmp_new"), "UPDATE tmp_new SET v = 'reloaded'",
 		"ALTER TABLE orders RENAME TO tmp_old", "ALTER TABLE tmp_new RENAME TO orders", "INSERT INTO orders VALUES (3, 'c')")

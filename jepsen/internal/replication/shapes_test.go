@@ -189,7 +189,7 @@ func checkShapes(t *testing.T, source *db, named, later []shapeTable) {
 			equal = append(equal, s.family()...)
 		}
 	}
-	feeds := fanOut(t, source, sized(allSinks[:1], allSinks), tableFlags(equal...)...)
+	feeds := fanOut(t, source, sized(allSinks[:1], allSinks), append(tableFlags(equal...), "--new-tables", "add")...)
 	for _, f := range feeds {
 		for _, s := range named {
 			if s.isRejected() {

@@ -70,7 +70,7 @@ func TestSinkIsACloneOfTheSourceAndThenMoves(t *testing.T) {
 	source := c.install(t, newDB(t, postgres15))
 	source.exec(t, orders)
 	sink := source.clone(t, "_sink")
-	f := c.create(t, source, sink, "--table", "orders,at=2", "--start", "now")
+	f := c.create(t, source, sink, "--table", "orders,at=2", "--start", "now", "--new-tables", "add")
 	source.exec(t, "ALTER TABLE orders ADD COLUMN n int DEFAULT 1", "CREATE TABLE created (id int PRIMARY KEY)")
 	f.awaitWatermark(t)
 	f.awaitEqual(t, "orders", "created")

@@ -95,6 +95,9 @@ func TestUpgradeFromWal2json(t *testing.T) {
 	progress("after_the_migration")
 	// Both of these need pgoutput.
 	source.exec(t, "ALTER TABLE totals ADD COLUMN token uuid DEFAULT gen_random_uuid()", "CREATE TABLE copied (LIKE totals INCLUDING ALL)")
+	for _, f := range feeds {
+		c.run(t, "table", "add", f.name, "--table", "copied")
+	}
 	progress("last")
 	stop()
 	for _, f := range feeds {

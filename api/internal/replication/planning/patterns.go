@@ -28,11 +28,12 @@ func patternsOf(given *weirv1.TablePatterns, task *weirv1.Task, result *weirv1.T
 	return nodewire.FromScope(scope)
 }
 
-// patternsToCreate is patternsOf for a new changefeed. A changefeed that only excludes tables accepts all others. It stores
-// the pattern *.*, because the state machine applies exclusions to renamed tables only if the changefeed has a pattern.
+// patternsToCreate is patternsOf for a new changefeed. A changefeed that excludes tables, and names none or asks for all new ones, accepts
+// all others. It stores the pattern *.*, because the state machine applies exclusions to renamed tables only if the changefeed has a pattern.
 func patternsToCreate(given *weirv1.TablePatterns, task *weirv1.Task, result *weirv1.TaskResult) *weirv1.TablePatterns {
 	patterns := patternsOf(given, task, result)
-	if patterns == nil && feeduri.ExcludesTables(task.GetSource()) {
+	acceptsOthers := len(task.GetTables()) == 0 || !fsm.NamesSelectOnlyThemselves(task.GetSource())
+	if patterns == nil && acceptsOthers && feeduri.ExcludesTables(task.GetSource()) {
 		return &weirv1.TablePatterns{Include: []string{"*.*"}}
 	}
 	return patterns

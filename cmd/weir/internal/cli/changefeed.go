@@ -50,12 +50,12 @@ type changefeedCreate struct {
 
 // CreateFlags holds the flags that changefeed create and changefeed check share.
 type CreateFlags struct {
-	Table  []string `sep:"none" placeholder:"NAME[,split=K][,at=KEY:KEY...]" help:"Table to replicate (default schema: public) or a pattern such as public.*, split into K even spans or at the given keys; repeat it, or separate with commas. Without it, only tables that you create or add later are replicated."`
+	Table  []string `sep:"none" placeholder:"NAME[,split=K][,at=KEY:KEY...]" help:"Table to replicate (default schema: public) or a pattern such as public.*, split into K even spans or at the given keys; repeat it, or separate with commas. A name selects only that table, and a pattern also later tables that match it."`
 	Start  string   `default:"0" placeholder:"POSITION" help:"Start position: TS or TS/STAGE. 0 is the beginning and copies a database's existing rows; now skips the copy."`
 	Unseen bool     `help:"Accept tables that are not in the source yet."`
 	Sync   uint64   `name:"sync-point-every" placeholder:"TS" help:"Create a sync point at every multiple of this ts interval. Default: none."`
 
-	NewTables    string       `enum:",add,ignore" default:"" placeholder:"add|ignore" help:"Whether tables created later at a PostgreSQL source join the changefeed: those that match a --table pattern, or all if there is none. Default: add."`
+	NewTables    string       `enum:",add,ignore" default:"" placeholder:"add|ignore" help:"By default, a table created later at a PostgreSQL source joins if --table selects it. With add and no pattern, every such table joins; with ignore, none."`
 	Exclude      []string     `sep:"none" placeholder:"PATTERN" help:"PostgreSQL tables that neither match a --table pattern nor join later; * stands for any text; repeat it, or separate with commas."`
 	ExistingRows existingRows `enum:",replace,merge" default:"" placeholder:"replace|merge" help:"Delete or keep the rows that a sink table has before its copy. Default: reject such a table."`
 }
@@ -136,7 +136,7 @@ func (c *changefeedCreate) Run(x *call) error {
 			defer x.noteOffered(ctx, c.Name, given.GetSource())
 		}
 		if fsm.HasSlot(given.GetSource()) {
-			defer x.noteNewTables(ctx, c.Name, c.Table)
+			defer x.noteNewTables(ctx, c.Name)
 		}
 		return x.printDone(r.GetHeader(), Done{Changefeed: c.Name, ChangefeedID: r.GetChangefeedId(), Warnings: warnings},
 			"changefeed %s is created with %s; watch its health with: weir changefeed get %s",

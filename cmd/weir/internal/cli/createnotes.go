@@ -76,7 +76,7 @@ func (x *call) blockers(ctx context.Context, source string) ([]string, error) {
 
 // noteNewTables says which tables will join a PostgreSQL changefeed later. It reads what the cluster has stored, because a cluster
 // below feature level 4 drops the patterns among the --table flags.
-func (x *call) noteNewTables(ctx context.Context, changefeed string, tables []string) {
+func (x *call) noteNewTables(ctx context.Context, changefeed string) {
 	if x.asJSON() {
 		return
 	}
@@ -87,14 +87,11 @@ func (x *call) noteNewTables(ctx context.Context, changefeed string, tables []st
 	joining := show.NewTablesOf(feed)
 	switch {
 	case len(joining.Include) == 0:
+	case !slices.ContainsFunc(joining.Include, tablepattern.IsPattern): // the user has given every name
 	case feed.GetPatterns() != nil:
 		x.note("weir: new and renamed tables will join the changefeed if they match %s", joining.Text())
-	case slices.ContainsFunc(tables, tablepattern.IsPattern):
-		x.note("weir: the patterns are not stored, because the changefeed already had tables without one, or the cluster is below " +
-			"feature level 4; new tables of every schema will join it")
 	default:
-		x.note("weir: new tables of every schema will join the changefeed; " +
-			"to limit that, create it with a --table pattern, --exclude or --new-tables ignore")
+		x.note("weir: new tables of every schema will join the changefeed")
 	}
 }
 

@@ -15,9 +15,11 @@ import (
 func TestRecopyAddsTheTablesOfTheLostWAL(t *testing.T) {
 	for flags, want := range map[string]string{
 		"--table public.* --exclude keyless,filled,tmp_*": "public.a public.b public.late",
-		"--table a":                       "public.a other.t public.late public.tmp_1",
-		"--table a --exclude tmp_*":       "public.a other.t public.late",
-		"--table a,b --new-tables ignore": "public.a public.b",
+		"--table a":                                  "public.a",
+		"--table a --exclude tmp_*":                  "public.a",
+		"--table a --new-tables add":                 "public.a other.t public.late public.tmp_1",
+		"--table a --new-tables add --exclude tmp_*": "public.a other.t public.late",
+		"--table a,b --new-tables ignore":            "public.a public.b",
 	} {
 		t.Run(flags, func(t *testing.T) {
 			r := newPostgresRig(t).withAgent()
@@ -67,7 +69,7 @@ func TestRecopyFollowsARenameInTheLostWAL(t *testing.T) {
 
 func TestRecopyIgnoresATableThatHadTheNameBeforeItWasAdded(t *testing.T) {
 	r := newPostgresRig(t).withAgent()
-	r.must(r.create() + " --table a")
+	r.must(r.create() + " --table a --new-tables add")
 	_, err := r.db.Exec("ALTER TABLE b RENAME TO old_b; CREATE TABLE b (id int PRIMARY KEY)")
 	require.NoError(t, err)
 	r.must("table add shop --table b")
@@ -78,7 +80,7 @@ func TestRecopyIgnoresATableThatHadTheNameBeforeItWasAdded(t *testing.T) {
 
 func TestRecopyDoesNotResumeWithoutATableThatItCannotAdd(t *testing.T) {
 	r := newPostgresRig(t).withAgent()
-	r.must(r.create() + " --table a")
+	r.must(r.create() + " --table a --new-tables add")
 	r.must("changefeed pause shop")
 	r.must("policy set max_dispatchers=2")
 	_, err := r.db.Exec("CREATE TABLE late (id int PRIMARY KEY)")
@@ -91,7 +93,7 @@ func TestRecopyDoesNotResumeWithoutATableThatItCannotAdd(t *testing.T) {
 // A table cannot be added while a barrier may be creating its replica, and only the recopy ends that barrier.
 func TestRecopyAddsATableWhoseBarrierWasBeingWritten(t *testing.T) {
 	r := newPostgresRig(t).withAgent()
-	r.must(r.create() + " --table a")
+	r.must(r.create() + " --table a --new-tables add")
 	_, err := r.db.Exec("CREATE TABLE late (id int PRIMARY KEY)")
 	require.NoError(t, err)
 	feed, _ := r.view().Changefeed("shop")

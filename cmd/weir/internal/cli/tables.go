@@ -79,7 +79,7 @@ func (c *tableAdd) Run(x *call) error {
 		}
 		at := show.Position(r.GetStart())
 		if slices.ContainsFunc(c.Table, tablepattern.IsPattern) {
-			defer x.noteNewTables(ctx, c.Changefeed, c.Table)
+			defer x.noteNewTables(ctx, c.Changefeed)
 		}
 		warnings := x.warn(slices.Concat(x.localWarnings, r.GetWarnings()))
 		return x.printDone(r.GetHeader(), Done{Changefeed: c.Changefeed, At: at, Warnings: warnings},

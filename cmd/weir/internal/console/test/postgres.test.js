@@ -56,7 +56,8 @@ it("the console, with PostgreSQL", async (t) => {
     await page.getByLabel("Filter tables").fill("crm.");
     await page.getByLabel("Select all matches").check();
     await page.getByText("1 of 4 selected").waitFor();
-    await page.getByLabel("Ignore them").check();
+    assert.ok(await page.getByLabel("Ignore them").isChecked());
+    await page.getByLabel("Replicate them").check();
     await button("Run preflight check").click();
     await region("Preflight").locator("code").first().waitFor();
     assert.match(await region("Preflight").innerText(), /SINK_HAS_ROWS/);
@@ -66,7 +67,7 @@ it("the console, with PostgreSQL", async (t) => {
     await button("Run preflight check").click();
     await button("Create…").click();
     await confirm("Create");
-    await region("Source and sink").getByText("new_tables=ignore").waitFor();
+    await region("Source and sink").getByText("new_tables=add").waitFor();
     await region("Source and sink").getByText("reserved").waitFor();
     await sinkReturns(`TABLE crm."${MARKUP}"`, "1");
   });

@@ -42,7 +42,7 @@ function edit({ target }) {
 /** @returns {api.Input<api.CreateChangefeedRequest>} */
 function request() {
   const { name, source = "", sink, start, later } = draft.values;
-  const newTables = later === "ignore" && readsPostgres({ source }) ? "NEW_TABLES_IGNORE" : undefined;
+  const newTables = later === "add" && readsPostgres({ source }) ? "NEW_TABLES_ADD" : undefined;
   return {
     name,
     source,
@@ -88,8 +88,8 @@ function tables() {
   const { source = "", start, later } = draft.values;
   if (!draft.picker) return toned("muted", "List the source's tables first.");
   const newTables = group("Tables that are created later", [
-    choice({ name: "later", value: "add", checked: later !== "ignore" }, "Replicate them", "in every schema"),
-    choice({ name: "later", value: "ignore", checked: later === "ignore" }, "Ignore them", "you can add them yourself"),
+    choice({ name: "later", value: "ignore", checked: later !== "add" }, "Ignore them", "you can add them yourself"),
+    choice({ name: "later", value: "add", checked: later === "add" }, "Replicate them", "in every schema"),
   ]);
   return [draft.picker.view(), readsPostgres({ source }) && [startChoices(start), newTables]];
 }
