@@ -5,7 +5,6 @@ import (
 	"testing"
 	"testing/synctest"
 
-	_ "github.com/weir-project/weir/internal/testing/oneprocessor"
 	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/shardstest"
 )

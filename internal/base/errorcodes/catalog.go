@@ -117,6 +117,7 @@ var catalog = []section{
 		{"UNKNOWN_TABLE", "The changefeed or source lacks the table.", "Correct the name, or pass `--unseen` and create the table later."},
 		{"TABLE_NOT_PUBLISHED", "The table was not published at the start position.", "Omit `--start`, or use `--start now`."},
 		{"TOO_FEW_KEYS", "The table has too few keys to split.", "Lower `split=`, or use `at=`."},
+		{"SOURCE_NOT_BUILT_IN", "Agents cannot check a custom source, list its tables or encode its keys.", "Give plain names, and split keys as `x:HEX`."},
 		{"INVALID_SOURCE INVALID_SINK", "The [URI](replication/uris.md#uris) is invalid.", "Correct it."},
 		{
 			"UNSUPPORTED_SOURCE UNSUPPORTED_SINK",

@@ -12,6 +12,8 @@ const (
 	SourceError = "SOURCE_ERROR"
 	// InvalidSource means that the source URI is malformed, or that its file or database does not exist.
 	InvalidSource = "INVALID_SOURCE"
+	// CustomSource rejects a request that needs an agent to read a source that is not built in.
+	CustomSource = "SOURCE_NOT_BUILT_IN"
 	// SlotInUse rejects dropping a replication slot that a changefeed or another cluster may need.
 	SlotInUse = "SLOT_IN_USE"
 	// NeedsPgoutput rejects a feature that a changefeed lacks because it reads wal2json.

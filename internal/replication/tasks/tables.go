@@ -74,6 +74,9 @@ func listTables(ctx context.Context, source string) (tables []*weirv1.SourceTabl
 		}
 		return tables, err
 	}
+	if err := checkSourceURI(source); err != nil {
+		return nil, err
+	}
 	survey, err := wal2json.SurveyLog(ctx, source)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, reject(taskreason.InvalidSource, "source %s cannot be read", source).

@@ -10,11 +10,13 @@ import (
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/dispatcher/source/wal2json"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
 	"github.com/weir-project/weir/internal/core/position"
+	"github.com/weir-project/weir/internal/replication/taskreason"
 )
 
 // checkTimeout bounds an advisory check. A dispatcher makes the same check when it starts, so a database that does not
@@ -107,11 +109,18 @@ func install(ctx context.Context, source string) ([]*weirv1.Problem, error) {
 }
 
 func checkSourceURI(source string) error {
-	if fsm.HasSlot(source) {
+	switch scheme := session.SchemeOf(source); {
+	case fsm.HasSlot(source):
 		return postgres.CheckURI(source)
+	case scheme == wal2json.Scheme:
+		_, err := wal2json.Path(source)
+		return err
+	default:
+		return advice.Errorf("Weir cannot check a source of the scheme %q, list its tables or encode its keys", scheme).
+			Because("the scheme is not built in, so only a program that brings that source can read it").
+			Next("give tables by their plain names, and split keys as x:HEX, encoded as the source does, for example with package keycode").
+			Typed(func(m advice.Message) error { return dispatcher.NewStopError(taskreason.CustomSource, m) })
 	}
-	_, err := wal2json.Path(source)
-	return err
 }
 
 // checkStart rejects a start beyond the end of the WAL.

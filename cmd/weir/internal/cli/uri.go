@@ -44,11 +44,11 @@ func sinkURI(flag, uri string) (string, error) {
 }
 
 func unknownScheme(flag, uri, forms string) error {
-	cause := "its scheme is not built in, and no live node advertises it"
+	cause, otherwise := "its scheme is not built in, and no live node advertises it", "; for a scheme of your own, start its worker first"
 	if strings.HasPrefix(uri, "jdbc:") {
-		cause = "it is a JDBC URL"
+		cause, otherwise = "it is a JDBC URL", ""
 	}
-	return usage("%s %q is not supported", flag, address.WithoutPassword(uri)).Because("%s", cause).Next("use %s", forms)
+	return usage("%s %q is not supported", flag, address.WithoutPassword(uri)).Because("%s", cause).Next("use %s%s", forms, otherwise)
 }
 
 // checkDatabaseURI checks the syntax of a database URI, but not its options, which may name files that only the agents have.
