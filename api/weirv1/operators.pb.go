@@ -794,7 +794,8 @@ type Admission struct {
 	// Operator id; 0 if the change completed immediately.
 	OpId       uint64 `protobuf:"varint,1,opt,name=op_id,json=opId,proto3" json:"op_id,omitempty"`
 	Dispatcher uint64 `protobuf:"varint,2,opt,name=dispatcher,proto3" json:"dispatcher,omitempty"`
-	// The epoch issued on admission; 0 if none was.
+	// The epoch of the placement that the admission has started or, as for a move, of the one that it stops. The destination of a move gets
+	// a higher epoch once the origin has stopped; read it from the finished operator.
 	Epoch uint64 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// Log index of the admission.
 	Index uint64 `protobuf:"varint,4,opt,name=index,proto3" json:"index,omitempty"`
