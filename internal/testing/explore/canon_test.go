@@ -58,6 +58,7 @@ func TestEveryFieldOfEveryRowIsDecidedOn(t *testing.T) {
 			"Difference": constant, // no world verifies its sink
 			"Identity":   constant, // no world has a source with ids
 			"Cursors":    constant, // no world reports any
+			"Notes":      constant, // likewise
 		}},
 		{fsm.Dispatcher{}, map[string]string{
 			"ID": number, "Table": taken, "Span": taken, "Position": taken, "Phase": taken, "HasRun": taken, "Waits": taken,
