@@ -171,7 +171,8 @@ func (r *replication) create(t *testing.T) {
 	for _, req := range []*weirv1.CreateChangefeedRequest{
 		{
 			Name: mainFeed, Source: "wal2json:" + r.log + "?follow=true", SyncPointEvery: syncEvery,
-			Tables: []*weirv1.TableSpec{public("stock", []byte(atM)), public("kinds"), public("Zoë's 表")},
+			Tables:   []*weirv1.TableSpec{public("stock", []byte(atM)), public("kinds"), public("Zoë's 表")},
+			Patterns: &weirv1.TablePatterns{Include: []string{"*.*"}},
 		},
 		{Name: refusedFeed, Source: "wal2json:" + refused, Tables: []*weirv1.TableSpec{public("prices"), public("extra")}},
 	} {

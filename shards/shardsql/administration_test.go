@@ -189,7 +189,7 @@ func TestTheFunctionsFitTheirDatabase(t *testing.T) {
 		r.exec("CREATE ROLE owner_" + r.at.Name + " ROLE " + temporary.at.User + "; GRANT CREATE ON SCHEMA public TO owner_" + r.at.Name)
 		r.exec("ALTER TABLE weir_shard_fence OWNER TO owner_" + r.at.Name)
 		require.NoError(t, r.write(temporary.pool(1), owned[0]))
-		require.Equal(t, 3, r.number("SELECT count(*) FROM pg_proc WHERE proowner = 'owner_"+r.at.Name+"'::regrole"))
+		require.Equal(t, 2, r.number("SELECT count(*) FROM pg_proc WHERE proowner = 'owner_"+r.at.Name+"'::regrole"))
 
 		for _, function := range []string{"weir_shard_hold_v2", "weir_shard_exclude"} {
 			r.exec("ALTER FUNCTION " + function + " SET search_path = ''")
@@ -197,7 +197,7 @@ func TestTheFunctionsFitTheirDatabase(t *testing.T) {
 		_, resume := r.pauseInTx(stale[1])
 		require.NoError(t, r.write(r.db, owned[1]))
 		require.Error(t, resume())
-		require.Equal(t, 3, r.number("SELECT count(*) FROM pg_proc WHERE proname LIKE 'weir%' AND proconfig IS NOT NULL"), "no worker undoes that")
+		require.Equal(t, 2, r.number("SELECT count(*) FROM pg_proc WHERE proname LIKE 'weir%' AND proconfig IS NOT NULL"), "no worker undoes that")
 
 		r.exec(`ALTER SCHEMA public RENAME TO "it's $hold$ 100%"`)
 		r.exec("ALTER DATABASE " + r.at.Name + ` SET search_path = "it's $hold$ 100%"`)
