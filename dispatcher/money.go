@@ -12,8 +12,14 @@ type MoneySink interface {
 	MoneyScale(ctx context.Context, uri string) (int, error)
 }
 
-// sinkMoneyScale implements [SourceSpec.SinkMoneyScale].
-func (a *assignment) sinkMoneyScale(ctx context.Context) (int, error) {
+// MoneyScaler lets a source ask about its sink.
+type MoneyScaler interface {
+	// SinkMoneyScale returns the number of decimals that the sink gives a money value; see [MoneySink].
+	SinkMoneyScale(ctx context.Context) (int, error)
+}
+
+// SinkMoneyScale implements [MoneyScaler].
+func (a *assignment) SinkMoneyScale(ctx context.Context) (int, error) {
 	sink, err := a.node.cfg.Sinks(a.work.Sink)
 	if s, ok := sink.(MoneySink); ok && err == nil {
 		return s.MoneyScale(ctx, a.work.Sink)

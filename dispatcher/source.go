@@ -42,8 +42,8 @@ type SourceSpec struct {
 	Tracked *Tracked
 	// Timeline is the result of [TimelineSource.Timeline], if that was called. The reader must read no other timeline.
 	Timeline Timeline
-	// SinkMoneyScale, unless nil, returns the number of decimals that the sink gives PostgreSQL's type money; see [MoneySink].
-	SinkMoneyScale func(context.Context) (int, error)
+	// Money, unless nil, says how the sink stores PostgreSQL's type money.
+	Money MoneyScaler
 }
 
 // Tracked is what a sink has recorded about a span's copies. Without it, a reader copies the whole span if its start position

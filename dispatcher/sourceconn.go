@@ -76,7 +76,7 @@ func (s *sourceConn) spec() SourceSpec {
 	spec := SourceSpec{
 		URI: work.Source, Cluster: s.inc.Cluster, Changefeed: work.Changefeed, Lease: s.inc.Gate,
 		Table: TableName{work.Schema, work.Table}, Span: work.Span, Trigger: work.Trigger, Start: s.Position(), Written: s.batch.sinkPos,
-		SourceID: s.sourceID, Replay: s.loss.replaying(), Timeline: s.timeline, SinkMoneyScale: s.sinkMoneyScale,
+		SourceID: s.sourceID, Replay: s.loss.replaying(), Timeline: s.timeline, Money: s,
 	}
 	if s.copy.tracker != nil {
 		spec.Tracked = &Tracked{Gaps: s.copy.gaps}

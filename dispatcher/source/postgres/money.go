@@ -26,9 +26,6 @@ import (
 // sinks keep the text. A table is refused wherever the amount would change: by the check of a request, when its reader starts, and
 // at each barrier that gives it a definition.
 
-// moneyScaleFunc is [dispatcher.SourceSpec.SinkMoneyScale].
-type moneyScaleFunc = func(context.Context) (int, error)
-
 // moneyTypesQuery returns those of the types $1 that have money among their parts.
 const moneyTypesQuery = `WITH RECURSIVE part (root, id) AS (
 	SELECT id, id FROM unnest($1::oid[]) AS id
@@ -59,7 +56,7 @@ func moneyCandidates(tables []*table) (types []string) {
 }
 
 // checkMoney returns the problem of each table whose amounts of money would change at the sink. conn must not be in a transaction.
-func checkMoney(ctx context.Context, conn *pgconn.PgConn, sink moneyScaleFunc, tables ...*table) (map[*table]*changelog.Problem, error) {
+func checkMoney(ctx context.Context, conn *pgconn.PgConn, sink dispatcher.MoneyScaler, tables ...*table) (map[*table]*changelog.Problem, error) {
 	problems, candidates := map[*table]*changelog.Problem{}, moneyCandidates(tables)
 	if len(candidates) == 0 {
 		return problems, nil
@@ -89,7 +86,7 @@ func checkMoney(ctx context.Context, conn *pgconn.PgConn, sink moneyScaleFunc, t
 	return problems, nil
 }
 
-func moneyScales(ctx context.Context, conn *pgconn.PgConn, sink moneyScaleFunc) (atSource, atSink int, err error) {
+func moneyScales(ctx context.Context, conn *pgconn.PgConn, sink dispatcher.MoneyScaler) (atSource, atSink int, err error) {
 	row, err := singleRow(queryParams(ctx, conn, libpq.MoneyScale))
 	if err != nil {
 		return 0, 0, err
@@ -98,7 +95,7 @@ func moneyScales(ctx context.Context, conn *pgconn.PgConn, sink moneyScaleFunc) 
 	if err != nil || sink == nil {
 		return atSource, dispatcher.PrintedMoneyScale, err
 	}
-	atSink, err = sink(ctx)
+	atSink, err = sink.SinkMoneyScale(ctx)
 	if err != nil {
 		return 0, 0, &transientError{advice.Sayf("a table has money, and the sink's currency is unknown: %v", err), err}
 	}
@@ -110,7 +107,7 @@ func (r *trackedReader) refuseMoney(ctx context.Context, conn *pgconn.PgConn) er
 	if !r.wantsRows || r.table == nil {
 		return nil
 	}
-	problems, err := checkMoney(ctx, conn, r.spec.SinkMoneyScale, r.table)
+	problems, err := checkMoney(ctx, conn, r.spec.Money, r.table)
 	if p := problems[r.table]; p != nil {
 		r.copy, r.mustSendDefinition, r.err = nil, false, skipAt(p)
 	}
@@ -133,7 +130,7 @@ func (r *trackedReader) refuseMoneyAtBarrier(ctx context.Context, xid uint32) er
 		return err
 	}
 	return r.upstream.loc.query(ctx, "look for money", func(conn *pgconn.PgConn) error {
-		problems, err := checkMoney(ctx, conn, r.spec.SinkMoneyScale, tables...)
+		problems, err := checkMoney(ctx, conn, r.spec.Money, tables...)
 		for _, n := range r.migration.order {
 			n.refusal = problems[n.after]
 		}
@@ -175,7 +172,7 @@ func (c *checker) checkMoney(ctx context.Context) error {
 			t.Columns = append(t.Columns, column{Name: r.at(2), TypeOID: uint32(oid), Type: r.at(4), Structure: r.at(5)})
 		}
 	}
-	problems, err := checkMoney(ctx, c.conn, c.needs.SinkMoneyScale, tables...)
+	problems, err := checkMoney(ctx, c.conn, c.needs.Money, tables...)
 	if _, ofSink := errors.AsType[*transientError](err); ofSink {
 		return nil // the sink's own check says why it does not respond, and readers repeat this one
 	}
@@ -188,7 +185,7 @@ func (c *checker) checkMoney(ctx context.Context) error {
 }
 
 // checkWal2jsonMoney stops a wal2json changefeed, which cannot skip a table.
-func (l *location) checkWal2jsonMoney(ctx context.Context, conn *pgconn.PgConn, t *table, sink moneyScaleFunc) error {
+func (l *location) checkWal2jsonMoney(ctx context.Context, conn *pgconn.PgConn, t *table, sink dispatcher.MoneyScaler) error {
 	problems, err := checkMoney(ctx, conn, sink, t)
 	if p := problems[t]; p != nil {
 		return l.stopAt(p)

@@ -26,8 +26,8 @@ type Needs struct {
 	Streams int
 	// Others are the cluster's other changefeeds with a PostgreSQL source, on any server.
 	Others []Consumer
-	// SinkMoneyScale is as in [dispatcher.SourceSpec].
-	SinkMoneyScale func(context.Context) (int, error)
+	// Money is as in [dispatcher.SourceSpec].
+	Money dispatcher.MoneyScaler
 }
 
 // Findings are the problems of a source: those of the given tables, and those that concern any changefeed.

@@ -284,7 +284,7 @@ func (l *location) checkTable(ctx context.Context, conn *pgconn.PgConn, spec *di
 	if p := t.check(); p != nil {
 		return false, l.stopAt(p)
 	}
-	return false, l.checkWal2jsonMoney(ctx, conn, t, spec.SinkMoneyScale)
+	return false, l.checkWal2jsonMoney(ctx, conn, t, spec.Money)
 }
 
 // acquireUpstream returns a reference to the state that a changefeed's readers share.

@@ -52,17 +52,18 @@ func openSink(uri string, patience time.Duration) (builtInSink, error) {
 	}
 }
 
-// moneyScaleOf implements [dispatcher.SourceSpec.SinkMoneyScale] for a check. It fails for a sink that is not built in.
-func moneyScaleOf(uri string) func(context.Context) (int, error) {
-	return func(ctx context.Context) (int, error) {
-		sink, err := openSink(uri, checkPatience)
-		if s, ok := sink.(dispatcher.MoneySink); ok && err == nil {
-			ctx, cancel := checkContext(ctx)
-			defer cancel()
-			return s.MoneyScale(ctx, uri)
-		}
-		return dispatcher.PrintedMoneyScale, err
+// moneyAt is the URI of a check's sink.
+type moneyAt string
+
+// SinkMoneyScale implements [dispatcher.MoneyScaler]. It fails for a sink that is not built in.
+func (uri moneyAt) SinkMoneyScale(ctx context.Context) (int, error) {
+	sink, err := openSink(string(uri), checkPatience)
+	if s, ok := sink.(dispatcher.MoneySink); ok && err == nil {
+		ctx, cancel := checkContext(ctx)
+		defer cancel()
+		return s.MoneyScale(ctx, string(uri))
 	}
+	return dispatcher.PrintedMoneyScale, err
 }
 
 // checkExistingRows rejects a copy that would mix with rows at the sink, unless the task says what to do with them.
