@@ -47,6 +47,9 @@ func (m *CreateChangefeed) create(s *State, id ChangefeedID, x entryContext) Ver
 		SyncPointEvery: m.SyncPointEvery, SyncPointAfter: m.Start, Watermark: m.Start, WatermarkAt: x.index, StatusAt: x.index, StatusBy: x.by,
 		Placement: m.Placement,
 	}
+	if m.Scope == (Scope{}) && s.meta.Level >= Level8 && NamesSelectOnlyThemselves(m.Source) {
+		feed.Scope.Include = NoPattern
+	}
 	feed.Scope = s.extendedScope(feed, m.Scope, m.Tables)
 	s.setChangefeed(feed)
 	s.addSelectedTables(feed, m.Tables, m.Scope, m.Start, x)

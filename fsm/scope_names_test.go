@@ -39,3 +39,20 @@ func TestLevel8StopsAChangefeedWithoutAPatternFromTakingNewTables(t *testing.T) 
 		require.NoError(t, cluster.s.CheckInvariants())
 	}
 }
+
+func TestANewChangefeedTakesOnlyItsNamesUntilItGetsAPattern(t *testing.T) {
+	cluster := newCluster(t, 1)
+	cluster.ok(&fsm.AnnounceServer{Server: "s1", HighestLevel: fsm.Level8})
+	cluster.ok(&fsm.SetFeatureLevel{Level: fsm.Level8})
+	cluster.ok(&fsm.CreateChangefeed{Name: "store", Source: "postgres://u@h/db", Sink: "sqlite:store.db", SinkFenced: true})
+	joins := func(name string) bool {
+		feed, _ := cluster.s.Changefeed("store")
+		return feed.Joins(fsm.TableRef{Schema: "public", Name: name})
+	}
+	require.False(t, joins("products"))
+	cluster.ok(&fsm.AddTables{Changefeed: "store", Tables: []fsm.TableSpec{{Schema: "public", Name: "products"}}})
+	require.True(t, joins("products"))
+	require.False(t, joins("users"))
+	cluster.ok(&fsm.AddTables{Changefeed: "store", Scope: fsm.Scope{Include: "public.*"}})
+	require.True(t, joins("users"))
+}

@@ -5,7 +5,8 @@ import (
 )
 
 func (m *AddTables) apply(s *State, x entryContext) Verdict {
-	if len(m.Tables) == 0 || !m.Start.Valid() {
+	addsPatterns := m.Scope != Scope{} && s.meta.Level >= Level8 // for later tables, if the changefeed has all that match now
+	if (len(m.Tables) == 0 && !addsPatterns) || !m.Start.Valid() {
 		return malformed("no table is named, or the start position has no such stage")
 	}
 	feed, v := s.feedNamed(m.Changefeed)

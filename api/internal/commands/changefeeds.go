@@ -33,15 +33,11 @@ func createChangefeed(view *fsm.View, req *weirv1.CreateChangefeedRequest) (fsm.
 	if err != nil {
 		return nil, err
 	}
-	patterns := req.GetPatterns()
-	if len(patterns.GetInclude())+len(patterns.GetExclude()) == 0 && fsm.NamesSelectOnlyThemselves(req.GetSource()) {
-		patterns = &weirv1.TablePatterns{Include: []string{fsm.NoPattern}}
-	}
 	fenced := req.GetSinkFenced() || (req.GetSinkMaxWriteMs() == 0 && feeduri.BuiltInSink(req.GetSink()))
 	return &fsm.CreateChangefeed{
 		Name: req.GetName(), Source: req.GetSource(), Sink: req.GetSink(), SinkFenced: fenced,
 		SinkMaxWriteMS: req.GetSinkMaxWriteMs(), Start: start, Tables: nodewire.ToTableSpecs(req.GetTables()),
-		SyncPointEvery: req.GetSyncPointEvery(), Scope: scopeToStore(view, patterns), Placement: rules,
+		SyncPointEvery: req.GetSyncPointEvery(), Scope: scopeToStore(view, req.GetPatterns()), Placement: rules,
 	}, nil
 }
 

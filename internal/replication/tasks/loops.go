@@ -81,9 +81,9 @@ func (c *check) patterns() *weirv1.TablePatterns {
 		include = slices.Concat(include, tablepattern.Among(c.task.GetTables(), c.specs))
 	}
 	onlyExcludes := len(c.task.GetTables()) == 0 && feeduri.ExcludesTables(c.task.GetSource())
-	createsWithNames := c.purpose == toCreate && len(include) == 0 && !onlyExcludes
-	if createsWithNames && fsm.NamesSelectOnlyThemselves(c.task.GetSource()) {
-		include = []string{fsm.NoPattern}
+	asksForAll := onlyExcludes || !fsm.NamesSelectOnlyThemselves(c.task.GetSource())
+	if c.purpose == toCreate && asksForAll && len(feeduri.WithoutNoPattern(include)) == 0 {
+		return nil
 	}
 	return &weirv1.TablePatterns{Include: include, Exclude: stored.GetExclude()}
 }

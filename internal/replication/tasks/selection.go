@@ -68,7 +68,10 @@ func selectTables(task *weirv1.Task, source []*weirv1.SourceTable) ([]selectedTa
 	for _, want := range patterns {
 		s.expand(want)
 	}
-	if len(s.tables) == 0 && len(patterns) > 0 && len(s.problems) == 0 {
+	stored := task.GetPreflight().GetPatterns().GetInclude()
+	isNew := func(pattern string) bool { return len(stored) > 0 && !slices.Contains(stored, pattern) }
+	addsNothing := len(s.tables) == 0 && !slices.ContainsFunc(tablepattern.Among(patterns, nil), isNew)
+	if addsNothing && len(patterns) > 0 && len(s.problems) == 0 {
 		return nil, nil, reject(fsm.TableExists.String(), "the changefeed already has every table that matches").
 			Next("see: weir table list")
 	}

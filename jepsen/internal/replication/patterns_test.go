@@ -45,6 +45,10 @@ func TestNamesSelectOnlyThoseTables(t *testing.T) {
 		`SELECT string_agg(schemaname || '.' || tablename, ' ' ORDER BY schemaname, tablename) FROM pg_tables
 		WHERE schemaname IN ('public', 'payroll') AND tablename NOT LIKE 'weir%'`))
 	require.Empty(t, f.concerns(t))
+
+	c.run(t, "table", "add", f.name, "--table", "order*") // it has all that match now
+	source.exec(t, ordersAs("orders_later"))
+	f.awaitEqual(t, "orders_later")
 }
 
 func TestAnExcludedStagingTableIsSwappedIn(t *testing.T) {

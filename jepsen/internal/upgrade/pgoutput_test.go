@@ -20,6 +20,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/testing/process"
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/database"
@@ -92,6 +93,9 @@ func continuePgoutput(t *testing.T, binary, fixture string) {
 
 	// The release's event triggers must keep working, also at the newest feature level.
 	c.upgrade()
+	if m.Level < fsm.Level4 { // that release has not stored the changefeed's pattern
+		require.NoError(t, c.Command(t.Context(), "table", "add", pgoutputFeed, "--table", "public.*"))
+	}
 	migrate(t, source, "old_triggers")
 	c.awaitEqual(source, sink.db)
 

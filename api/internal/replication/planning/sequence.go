@@ -124,7 +124,7 @@ func (p *Plan) createSlot(ctx context.Context, runner Runner, resolved *weirv1.C
 func (p *Plan) publish(ctx context.Context, runner Runner, resolved *weirv1.AddTablesRequest) error {
 	given, _ := p.Given.(*weirv1.AddTablesRequest)
 	task := publishTask(p.Target, given, resolved)
-	if task == nil {
+	if task == nil || len(task.GetTables()) == 0 {
 		return nil
 	}
 	result, err := runner.Publish(ctx, p, task)
