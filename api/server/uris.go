@@ -30,13 +30,19 @@ func (s *Server) prepareURIs(req any) error {
 // isNewURI reports whether a request's URI gets a TLS mode. One that merely refers to a changefeed's database does not, because an
 // earlier release may have stored it without a mode.
 func (s *Server) isNewURI(req any, uri string) bool {
-	switch req.(type) {
-	case *weirv1.CreateChangefeedRequest, *weirv1.UpdateChangefeedRequest, *weirv1.CheckChangefeedRequest:
+	view, _, known := s.replica.Local()
+	switch r := req.(type) {
+	case *weirv1.UpdateChangefeedRequest, *weirv1.CheckChangefeedRequest:
 		return true
 	case *weirv1.ListLeftoversRequest, *weirv1.CleanSinkRequest: // their changefeed has been removed
 		return false
+	case *weirv1.CreateChangefeedRequest: // a retry must equal its first attempt, which an earlier release may have admitted
+		if known {
+			feed, _ := view.Changefeed(r.GetName())
+			return feed.Source != uri && feed.Sink != uri
+		}
 	}
-	if view, _, ok := s.replica.Local(); ok {
+	if known {
 		for feed := range view.Changefeeds() {
 			if feed.Source == uri {
 				return false
