@@ -23,7 +23,6 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/shards"
 )
 
@@ -126,11 +125,17 @@ func (g *idleGroup) awaitRunning(count int) {
 	require.Eventually(g.c.t, func() bool { return g.running.Load() == int64(count) }, 5*time.Minute, 50*time.Millisecond)
 }
 
-// fillRetention moves the shards until each has as many former owners as the default policy keeps, and the cache of requests is full.
+func (c *testCluster) policy() *weirv1.Policy {
+	response, err := weirv1.NewClusterClient(c.api).GetPolicy(c.t.Context(), &weirv1.GetPolicyRequest{})
+	require.NoError(c.t, err)
+	return response.GetPolicy()
+}
+
+// fillRetention moves the shards until each has as many former owners as the policy keeps, and the cache of requests is full.
 func (g *idleGroup) fillRetention() {
-	policy, ctx := fsm.DefaultPolicy(), g.c.t.Context()
+	policy, ctx := g.c.policy(), g.c.t.Context()
 	var moved atomic.Int64
-	for moved.Load() < int64(max(g.count*int(policy.KeepHistoryEach), int(policy.KeepRequests))) {
+	for moved.Load() < int64(max(g.count*int(policy.GetKeepHistoryEach()), int(policy.GetKeepRequests()))) {
 		var moves errgroup.Group
 		moves.SetLimit(128)
 		for shard, err := range g.c.api.Shards(ctx, &weirv1.ListShardsRequest{Group: g.name, PageSize: 5000}) {

@@ -22,7 +22,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/testing/process"
 )
 
@@ -84,12 +83,12 @@ func startSoak(t *testing.T) *soak {
 
 // reachRetentionLimits precedes the run, because growth up to a limit looks like a leak, and the chores would take eight hours for it.
 func (s *soak) reachRetentionLimits() {
-	policy := fsm.DefaultPolicy()
-	g := s.startIdleGroup(int(policy.KeepHistory / policy.KeepHistoryEach))
+	policy := s.policy()
+	g := s.startIdleGroup(int(policy.GetKeepHistory() / policy.GetKeepHistoryEach()))
 	g.fillRetention()
 	g.stop()
 	s.weir("group", "remove", g.name, "--yes", "--timeout=1m")
-	for range policy.KeepBarriers {
+	for range policy.GetKeepBarriers() {
 		s.feed.exec("TRUNCATE log_0")
 	}
 	s.weir("changefeed", "wait", "feed", "--timeout=5m")

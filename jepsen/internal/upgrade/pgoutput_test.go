@@ -20,7 +20,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/testing/process"
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/database"
@@ -93,7 +92,7 @@ func continuePgoutput(t *testing.T, binary, fixture string) {
 
 	// The release's event triggers must keep working, also at the newest feature level.
 	c.upgrade()
-	if m.Level < fsm.Level4 { // that release has not stored the changefeed's pattern
+	if m.Level < patternsLevel { // that release has not stored the changefeed's pattern
 		require.NoError(t, c.Command(t.Context(), "table", "add", pgoutputFeed, "--table", "public.*"))
 	}
 	migrate(t, source, "old_triggers")
@@ -113,6 +112,9 @@ func continuePgoutput(t *testing.T, binary, fixture string) {
 		require.Empty(t, value(t, source, "SELECT string_agg(slot_name, ' ') FROM pg_replication_slots"))
 	})
 }
+
+// patternsLevel is that of the first release that stores a changefeed's patterns.
+const patternsLevel = 4
 
 // recordedMessagesLevel is that of the first release whose event triggers record their messages.
 const recordedMessagesLevel = 4
