@@ -45,7 +45,7 @@ func TestServersFitTheChartsRequest(t *testing.T) {
 					})}
 					c.restartWith(id)
 				}
-				g := c.startIdleGroup(count)
+				g := c.startIdleGroup("idle", count)
 				c.peakMemory("running")
 				g.failing.Store(true)
 				c.weir("group", "pause", g.name, "--yes", "--timeout=1m") // the next owners fail
@@ -92,18 +92,18 @@ type idleGroup struct {
 	stop    func()
 }
 
-func (c *testCluster) startIdleGroup(count int) *idleGroup {
+func (c *testCluster) startIdleGroup(name string, count int) *idleGroup {
 	ctx, cancel := context.WithCancel(c.t.Context())
 	var workers sync.WaitGroup
-	g := &idleGroup{c: c, name: "idle", count: count, stop: func() {
+	g := &idleGroup{c: c, name: name, count: count, stop: func() {
 		cancel()
 		workers.Wait()
 	}}
 	c.t.Cleanup(g.stop)
 	c.site.sh("bin/weir tls issue worker " + g.name)
-	for _, name := range []string{"a", "b"} {
+	for _, worker := range []string{"a", "b"} {
 		config := shards.Config{
-			Group: g.name, Name: name, Count: count, Servers: c.addresses(founders), TLS: c.tls(g.name + ".worker"), Logger: hclog.NewNullLogger(),
+			Group: g.name, Name: worker, Count: count, Servers: c.addresses(founders), TLS: c.tls(g.name + ".worker"), Logger: hclog.NewNullLogger(),
 		}
 		workers.Go(func() { assert.NoError(c.t, shards.Run(ctx, config, g.handle)) })
 	}

@@ -84,10 +84,12 @@ func startSoak(t *testing.T) *soak {
 // reachRetentionLimits precedes the run, because growth up to a limit looks like a leak, and the chores would take eight hours for it.
 func (s *soak) reachRetentionLimits() {
 	policy := s.policy()
-	g := s.startIdleGroup(int(policy.GetKeepHistory() / policy.GetKeepHistoryEach()))
-	g.fillRetention()
-	g.stop()
-	s.weir("group", "remove", g.name, "--yes", "--timeout=1m")
+	for _, name := range []string{"first", "second"} { // one group cannot have enough numbered shards
+		g := s.startIdleGroup(name, int(policy.GetKeepHistory()/policy.GetKeepHistoryEach()/2))
+		g.fillRetention()
+		g.stop()
+		s.weir("group", "remove", g.name, "--yes", "--timeout=1m")
+	}
 	for range policy.GetKeepBarriers() {
 		s.feed.exec("TRUNCATE log_0")
 	}
