@@ -35,7 +35,7 @@ func (r *restoreRig) createTracked() {
 	require.NoError(r.t, err)
 	require.Equal(r.t, "pgoutput", anchor.Plugin)
 	r.must(&fsm.CreateChangefeed{
-		Name: r.name, Source: r.uri, Sink: "sqlite:" + r.sinkFile, SinkFenced: true, Start: anchor.Start,
+		Name: r.name, Source: r.uri + "&new_tables=add", Sink: "sqlite:" + r.sinkFile, SinkFenced: true, Start: anchor.Start,
 		Tables: []fsm.TableSpec{{Schema: "public", Name: "a"}, {Schema: "public", Name: "b"}},
 	})
 }
