@@ -13,8 +13,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/weir-project/weir/internal/replication/pgkey"
 )
 
 // layout describes a table, which is named "table" in schema public and "schema.table" elsewhere.
@@ -24,12 +22,18 @@ type layout struct {
 	key   []string
 }
 
+// keyIndexQuery finds the index that identifies the rows of table c: its primary key, or else a unique index that could be one.
+const keyIndexQuery = `SELECT i.indexrelid FROM pg_index i
+	WHERE i.indrelid = c.oid AND (i.indisprimary OR i.indisunique AND i.indimmediate AND i.indisvalid AND i.indpred IS NULL AND i.indnkeyatts = (
+		SELECT count(*) FROM pg_attribute a WHERE a.attrelid = c.oid AND a.attnotnull AND a.attnum = ANY (i.indkey[0:i.indnkeyatts - 1])))
+	ORDER BY i.indisprimary DESC, i.indisreplident DESC, i.indnkeyatts, i.indkey::int2[], i.indexrelid LIMIT 1`
+
 // catalogQueries list table, column, type and whether the column is in the primary key. Partitioned parents have no rows of
 // their own, and are left out.
 var catalogQueries = map[product]string{
 	postgres: `SELECT CASE nspname WHEN 'public' THEN '' ELSE nspname || '.' END || relname, attname,
 			coalesce(nullif(typbasetype, 0), atttypid)::regtype::text,
-			(SELECT count(*) FROM pg_index WHERE indexrelid = (` + pgkey.IndexQuery("c.oid") + `) AND attnum = ANY (indkey))
+			(SELECT count(*) FROM pg_index WHERE indexrelid = (` + keyIndexQuery + `) AND attnum = ANY (indkey))
 		FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace JOIN pg_attribute ON attrelid = c.oid JOIN pg_type t ON t.oid = atttypid
 		WHERE relkind = 'r' AND attnum > 0 AND nspname !~ '^(pg_|information_schema$|weir_source$|repack$)'
 			AND NOT EXISTS (SELECT FROM pg_constraint WHERE conrelid = c.oid AND conname = 'weir_parent')`,
