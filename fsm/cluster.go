@@ -24,6 +24,8 @@ const (
 	// Level8 deletes the text of workers that earlier releases have stored, and stops changefeeds without a pattern from taking new tables.
 	// It is not released yet.
 	Level8 = 8
+	// MinLevel is the lowest level at which a cluster serves requests. Lower levels are only replayed.
+	MinLevel = Level7
 	// HighestLevel is the highest level that this version understands. Release 0.6.0 froze level 7: changes to Apply go into level 8.
 	HighestLevel = Level8
 )
