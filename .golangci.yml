@@ -285,7 +285,7 @@ linters:
           list-mode: lax
           files:
             - "${base-path}/dispatcher/*.go"
-            - "${base-path}/dispatcher/control/**"
+            - "${base-path}/leader/**"
             - "!$test"
           deny:
             - {pkg: database/sql, desc: sinks are packages of their own so that importing dispatcher links no driver}
@@ -299,18 +299,18 @@ linters:
         control-knows-no-transport: # dispatcher-knows-no-raft already denies raft
           list-mode: lax
           files:
-            - "${base-path}/dispatcher/control/*.go"
-            - "${base-path}/dispatcher/control/**/*.go"
+            - "${base-path}/leader/*.go"
+            - "${base-path}/leader/**/*.go"
           deny:
             - {pkg: google.golang.org/grpc, desc: the leader's loop works over small interfaces}
             - {pkg: github.com/weir-project/weir/api, desc: the leader's loop works over small interfaces}
         scheduler-is-pure:
           list-mode: strict
           files:
-            - "${base-path}/dispatcher/scheduler/*.go"
-            - "${base-path}/dispatcher/scheduler/**/*.go"
-            - "${base-path}/internal/core/policy/crashpolicy/*.go"
-            - "${base-path}/internal/core/policy/warmup/*.go"
+            - "${base-path}/leader/scheduler/*.go"
+            - "${base-path}/leader/scheduler/**/*.go"
+            - "${base-path}/leader/policy/crashpolicy/*.go"
+            - "${base-path}/leader/policy/warmup/*.go"
             - "!$test"
           allow:
             - bytes$
@@ -327,9 +327,9 @@ linters:
             - strconv$
             - strings$
             - github.com/weir-project/weir/fsm$
-            - github.com/weir-project/weir/dispatcher/scheduler/
-            - github.com/weir-project/weir/internal/core/policy/crashpolicy$
-            - github.com/weir-project/weir/internal/core/policy/warmup$
+            - github.com/weir-project/weir/leader/scheduler/
+            - github.com/weir-project/weir/leader/policy/crashpolicy$
+            - github.com/weir-project/weir/leader/policy/warmup$
         api-knows-no-raft:
           list-mode: lax
           files:
@@ -344,7 +344,7 @@ linters:
             - "${base-path}/internal/base/**"
             - "!$test"
           allow:
-            - github.com/weir-project/weir/dispatcher/address$ # redact finds the secrets in URIs with this released parser, which imports nothing of Weir
+            - github.com/weir-project/weir/internal/base/address$ # redact finds the secrets in URIs with this released parser, which imports nothing of Weir
             - github.com/weir-project/weir/fence/clock$ # it is the only package that may read a clock
             - github.com/weir-project/weir/internal/base/
           deny:
@@ -369,9 +369,9 @@ linters:
             - "${base-path}/internal/*.go"
             - "${base-path}/internal/**/*.go"
             - "!${base-path}/internal/plane/*.go" # it is in the top layer
-            - "!${base-path}/internal/core/position/*.go" # converts to weir.v1
-            - "!${base-path}/internal/replication/sourcestatus/*.go" # converts to weir.v1
-            - "!${base-path}/internal/replication/tasks/**" # an agent fetches its tasks with the client
+            - "!${base-path}/internal/base/position/*.go" # converts to weir.v1
+            - "!${base-path}/dispatcher/changefeed/sourcestatus/*.go" # converts to weir.v1
+            - "!${base-path}/dispatcher/agent/tasks/**" # an agent fetches its tasks with the client
             - "!${base-path}/internal/testing/**" # it is outside the layers
           deny:
             - {pkg: github.com/weir-project/weir/api, desc: api imports internal and never the reverse}
@@ -380,27 +380,27 @@ linters:
           files:
             - "${base-path}/dispatcher/session/*.go"
             - "${base-path}/dispatcher/schema/*.go"
-            - "${base-path}/dispatcher/address/*.go"
+            - "${base-path}/internal/base/address/*.go"
             - "${base-path}/internal/*.go"
             - "${base-path}/internal/**/*.go"
             - "!${base-path}/internal/replication/**" # it has rules of its own
-            - "!${base-path}/internal/core/noderuntime/**" # it has the next rule
+            - "!${base-path}/internal/node/noderuntime/**" # it has the next rule
             - "!${base-path}/internal/plane/*.go" # it is in the top layer
             - "!${base-path}/internal/testing/**" # it is outside the layers
             - "!$test"
           allow:
-            - github.com/weir-project/weir/dispatcher/address$ # it is a part of the core under a released path
+            - github.com/weir-project/weir/internal/base/address$ # it is a part of the core under a released path
             - github.com/weir-project/weir/dispatcher/session$ # it is a part of the core under a released path
           deny:
             - {pkg: github.com/weir-project/weir/dispatcher, desc: every layer above the core imports these packages}
             - {pkg: github.com/weir-project/weir/internal/replication, desc: every layer above the core imports these packages}
-            - {pkg: github.com/weir-project/weir/internal/core/noderuntime, desc: every layer above the core imports these packages}
+            - {pkg: github.com/weir-project/weir/internal/node/noderuntime, desc: every layer above the core imports these packages}
             - {pkg: github.com/weir-project/weir/raftnode, desc: every layer above the core imports these packages}
         noderuntime-knows-no-workload:
           list-mode: lax
           files:
-            - "${base-path}/internal/core/noderuntime/*.go"
-            - "${base-path}/internal/core/noderuntime/**/*.go"
+            - "${base-path}/internal/node/noderuntime/*.go"
+            - "${base-path}/internal/node/noderuntime/**/*.go"
             - "!$test"
           allow:
             - github.com/weir-project/weir/dispatcher/session$
@@ -412,26 +412,26 @@ linters:
         control-knows-no-node-side:
           list-mode: lax
           files:
-            - "${base-path}/dispatcher/control/*.go"
-            - "${base-path}/dispatcher/control/**/*.go"
+            - "${base-path}/leader/*.go"
+            - "${base-path}/leader/**/*.go"
             - "!$test"
           deny:
-            - {pkg: github.com/weir-project/weir/internal/core/noderuntime, desc: the leader and the nodes share only dispatcher/session}
+            - {pkg: github.com/weir-project/weir/internal/node/noderuntime, desc: the leader and the nodes share only dispatcher/session}
         replication-knows-no-leader-side:
           list-mode: lax
           files:
             - "${base-path}/dispatcher/*.go"
             - "${base-path}/dispatcher/keycode/*.go"
             - "${base-path}/dispatcher/keycode/**/*.go"
-            - "${base-path}/dispatcher/schema/cast/*.go"
-            - "${base-path}/dispatcher/schema/cast/**/*.go"
+            - "${base-path}/dispatcher/internal/cast/*.go"
+            - "${base-path}/dispatcher/internal/cast/**/*.go"
             - "!$test"
           allow:
-            - github.com/weir-project/weir/internal/replication/keyformat$ # the API shares it, and may not import dispatcher
+            - github.com/weir-project/weir/dispatcher/changefeed/keyformat$ # the API shares it, and may not import dispatcher
           deny:
             - {pkg: github.com/weir-project/weir/api, desc: replication imports only the node runtime and shared values}
-            - {pkg: github.com/weir-project/weir/dispatcher/control, desc: replication imports only the node runtime and shared values}
-            - {pkg: github.com/weir-project/weir/dispatcher/scheduler, desc: replication imports only the node runtime and shared values}
+            - {pkg: github.com/weir-project/weir/leader, desc: replication imports only the node runtime and shared values}
+            - {pkg: github.com/weir-project/weir/leader/scheduler, desc: replication imports only the node runtime and shared values}
             - {pkg: github.com/weir-project/weir/internal/replication, desc: replication imports only the node runtime and shared values}
         connectors-know-no-other-adapter:
           list-mode: lax
@@ -441,13 +441,13 @@ linters:
             - "${base-path}/dispatcher/source/*.go"
             - "${base-path}/dispatcher/source/**/*.go"
             - "${base-path}/internal/replication/**/*.go"
-            - "!${base-path}/internal/replication/sourcestatus/*.go" # converts to weir.v1
-            - "!${base-path}/internal/replication/tasks/**" # an agent fetches its tasks with the client
+            - "!${base-path}/dispatcher/changefeed/sourcestatus/*.go" # converts to weir.v1
+            - "!${base-path}/dispatcher/agent/tasks/**" # an agent fetches its tasks with the client
             - "!$test"
           deny:
             - {pkg: github.com/weir-project/weir/api, desc: cmd/weir connects the adapters}
-            - {pkg: github.com/weir-project/weir/dispatcher/control, desc: cmd/weir connects the adapters}
-            - {pkg: github.com/weir-project/weir/dispatcher/scheduler, desc: cmd/weir connects the adapters}
+            - {pkg: github.com/weir-project/weir/leader, desc: cmd/weir connects the adapters}
+            - {pkg: github.com/weir-project/weir/leader/scheduler, desc: cmd/weir connects the adapters}
             - {pkg: github.com/weir-project/weir/raftnode, desc: cmd/weir connects the adapters}
         api-knows-no-other-adapter:
           list-mode: lax
@@ -474,29 +474,29 @@ linters:
         plain-requests-know-no-planning:
           list-mode: lax
           files:
-            - "${base-path}/api/internal/apierror/*.go"
-            - "${base-path}/api/internal/apierror/**/*.go"
-            - "${base-path}/api/internal/commands/*.go"
-            - "${base-path}/api/internal/commands/**/*.go"
-            - "${base-path}/api/internal/host/*.go"
-            - "${base-path}/api/internal/host/**/*.go"
+            - "${base-path}/internal/rpc/apierror/*.go"
+            - "${base-path}/internal/rpc/apierror/**/*.go"
+            - "${base-path}/internal/rpc/commands/*.go"
+            - "${base-path}/internal/rpc/commands/**/*.go"
+            - "${base-path}/internal/rpc/host/*.go"
+            - "${base-path}/internal/rpc/host/**/*.go"
             - "${base-path}/api/internal/render/*.go"
             - "${base-path}/api/internal/render/**/*.go"
             - "!$test"
           deny:
-            - {pkg: github.com/weir-project/weir/api/internal/replication/jobs, desc: a request that needs no agent touches no planning code}
-            - {pkg: github.com/weir-project/weir/api/internal/replication/planning, desc: a request that needs no agent touches no planning code}
-            - {pkg: github.com/weir-project/weir/api/internal/replication/taskboard, desc: a request that needs no agent touches no planning code}
+            - {pkg: github.com/weir-project/weir/dispatcher/coordinator/jobs, desc: a request that needs no agent touches no planning code}
+            - {pkg: github.com/weir-project/weir/dispatcher/coordinator/planning, desc: a request that needs no agent touches no planning code}
+            - {pkg: github.com/weir-project/weir/dispatcher/coordinator/taskboard, desc: a request that needs no agent touches no planning code}
         planning-knows-no-runner:
           list-mode: lax
           files:
-            - "${base-path}/api/internal/replication/planning/*.go"
-            - "${base-path}/api/internal/replication/planning/**/*.go"
+            - "${base-path}/dispatcher/coordinator/planning/*.go"
+            - "${base-path}/dispatcher/coordinator/planning/**/*.go"
             - "!$test"
           deny:
-            - {pkg: github.com/weir-project/weir/api/internal/host, desc: the local and the remote runner share the sequence}
-            - {pkg: github.com/weir-project/weir/api/internal/replication/jobs, desc: the local and the remote runner share the sequence}
-            - {pkg: github.com/weir-project/weir/api/internal/replication/taskboard, desc: the local and the remote runner share the sequence}
+            - {pkg: github.com/weir-project/weir/internal/rpc/host, desc: the local and the remote runner share the sequence}
+            - {pkg: github.com/weir-project/weir/dispatcher/coordinator/jobs, desc: the local and the remote runner share the sequence}
+            - {pkg: github.com/weir-project/weir/dispatcher/coordinator/taskboard, desc: the local and the remote runner share the sequence}
         handlers-plan-through-jobs:
           list-mode: lax
           files:
@@ -504,34 +504,34 @@ linters:
             - "${base-path}/api/server/**/*.go"
             - "!$test"
           deny:
-            - {pkg: github.com/weir-project/weir/api/internal/replication/planning, desc: package jobs runs the planning sequence}
+            - {pkg: github.com/weir-project/weir/dispatcher/coordinator/planning, desc: package jobs runs the planning sequence}
         # The released API serves changefeeds too, so a server needs the few packages of replication that only describe it. The
         # rule also covers those packages, which makes it hold for indirect imports.
         core-links-no-replication-runtime:
           list-mode: lax
           files:
             - "${base-path}/api/**"
-            - "${base-path}/dispatcher/control/**"
+            - "${base-path}/leader/**"
             - "${base-path}/internal/plane/**"
-            - "${base-path}/internal/replication/feeduri/**"
-            - "${base-path}/internal/replication/health/**"
-            - "${base-path}/internal/replication/inspection/**"
-            - "${base-path}/internal/replication/keyformat/**"
-            - "${base-path}/internal/replication/slotname/**"
-            - "${base-path}/internal/replication/sourcestatus/**"
-            - "${base-path}/internal/replication/tablepattern/**"
-            - "${base-path}/internal/replication/taskreason/**"
+            - "${base-path}/dispatcher/changefeed/feeduri/**"
+            - "${base-path}/dispatcher/changefeed/health/**"
+            - "${base-path}/dispatcher/changefeed/inspection/**"
+            - "${base-path}/dispatcher/changefeed/keyformat/**"
+            - "${base-path}/dispatcher/changefeed/slotname/**"
+            - "${base-path}/dispatcher/changefeed/sourcestatus/**"
+            - "${base-path}/dispatcher/changefeed/tablepattern/**"
+            - "${base-path}/dispatcher/changefeed/taskreason/**"
             - "!${base-path}/api/internal/apitest/*.go" # it is a test harness, and runs agents
             - "!$test"
           allow:
-            - github.com/weir-project/weir/internal/replication/feeduri$ # requests carry the URIs of sources and sinks
-            - github.com/weir-project/weir/internal/replication/health$ # control.Leader.Health and weir.v1.Changefeed return it
-            - github.com/weir-project/weir/internal/replication/inspection$ # control.Leader records the findings of inspections
-            - github.com/weir-project/weir/internal/replication/keyformat$ # responses show the keys of spans
-            - github.com/weir-project/weir/internal/replication/slotname$ # client.Client plans a changefeed's slot itself on request
-            - github.com/weir-project/weir/internal/replication/sourcestatus$ # weir.v1.Changefeed has the status of its source
-            - github.com/weir-project/weir/internal/replication/tablepattern$ # requests select tables by patterns
-            - github.com/weir-project/weir/internal/replication/taskreason$ # errors carry the reason codes of tasks
+            - github.com/weir-project/weir/dispatcher/changefeed/feeduri$ # requests carry the URIs of sources and sinks
+            - github.com/weir-project/weir/dispatcher/changefeed/health$ # control.Leader.Health and weir.v1.Changefeed return it
+            - github.com/weir-project/weir/dispatcher/changefeed/inspection$ # control.Leader records the findings of inspections
+            - github.com/weir-project/weir/dispatcher/changefeed/keyformat$ # responses show the keys of spans
+            - github.com/weir-project/weir/dispatcher/changefeed/slotname$ # client.Client plans a changefeed's slot itself on request
+            - github.com/weir-project/weir/dispatcher/changefeed/sourcestatus$ # weir.v1.Changefeed has the status of its source
+            - github.com/weir-project/weir/dispatcher/changefeed/tablepattern$ # requests select tables by patterns
+            - github.com/weir-project/weir/dispatcher/changefeed/taskreason$ # errors carry the reason codes of tasks
           deny:
             - {pkg: github.com/weir-project/weir/dispatcher$, desc: only agents link the replication runtime}
             - {pkg: github.com/weir-project/weir/dispatcher/keycode, desc: only agents link the replication runtime}
@@ -545,18 +545,18 @@ linters:
           list-mode: lax
           files:
             - "${base-path}/api/client/**"
-            - "${base-path}/api/internal/apierror/**"
-            - "${base-path}/api/internal/commands/**"
+            - "${base-path}/internal/rpc/apierror/**"
+            - "${base-path}/internal/rpc/commands/**"
             - "${base-path}/api/internal/conns/**"
-            - "${base-path}/api/internal/nodewire/**"
-            - "${base-path}/api/internal/outcome/**"
-            - "${base-path}/api/internal/replication/planning/**"
+            - "${base-path}/internal/rpc/nodewire/**"
+            - "${base-path}/internal/rpc/outcome/**"
+            - "${base-path}/dispatcher/coordinator/planning/**"
             - "!$test"
           deny:
-            - {pkg: github.com/weir-project/weir/internal/replication/health, desc: every worker links the client}
-            - {pkg: github.com/weir-project/weir/internal/replication/inspection, desc: every worker links the client}
-            - {pkg: github.com/weir-project/weir/internal/replication/keyformat, desc: every worker links the client}
-            - {pkg: github.com/weir-project/weir/internal/replication/sourcestatus, desc: every worker links the client}
+            - {pkg: github.com/weir-project/weir/dispatcher/changefeed/health, desc: every worker links the client}
+            - {pkg: github.com/weir-project/weir/dispatcher/changefeed/inspection, desc: every worker links the client}
+            - {pkg: github.com/weir-project/weir/dispatcher/changefeed/keyformat, desc: every worker links the client}
+            - {pkg: github.com/weir-project/weir/dispatcher/changefeed/sourcestatus, desc: every worker links the client}
         shards-import-no-replication:
           list-mode: lax
           files:
@@ -564,7 +564,7 @@ linters:
             - "!$test"
           deny:
             - {pkg: github.com/weir-project/weir/dispatcher$, desc: groups and replication share only the core}
-            - {pkg: github.com/weir-project/weir/dispatcher/address, desc: groups and replication share only the core}
+            - {pkg: github.com/weir-project/weir/internal/base/address, desc: groups and replication share only the core}
             - {pkg: github.com/weir-project/weir/dispatcher/keycode, desc: groups and replication share only the core}
             - {pkg: github.com/weir-project/weir/dispatcher/schema, desc: groups and replication share only the core}
             - {pkg: github.com/weir-project/weir/internal/replication, desc: groups and replication share only the core}
@@ -595,8 +595,8 @@ linters:
             - "!$test"
           deny:
             - {pkg: github.com/weir-project/weir/api/server, desc: only the test cluster runs a server}
-            - {pkg: github.com/weir-project/weir/dispatcher/control, desc: only the test cluster runs a server}
-            - {pkg: github.com/weir-project/weir/dispatcher/scheduler, desc: only the test cluster runs a server}
+            - {pkg: github.com/weir-project/weir/leader, desc: only the test cluster runs a server}
+            - {pkg: github.com/weir-project/weir/leader/scheduler, desc: only the test cluster runs a server}
         shards-are-above-the-adapters:
           list-mode: lax
           files:
@@ -634,8 +634,8 @@ linters:
           files:
             - "!${base-path}/internal/testing/**"
             - "!${base-path}/api/internal/apitest/*.go" # the harness of the API's tests
-            - "!${base-path}/cmd/weir/internal/simulate/*.go" # the runner of make sim, which the binary does not link
-            - "!${base-path}/internal/replication/sinktest/*.go" # the sinks' shared tests
+            - "!${base-path}/internal/testing/simulate/*.go" # the runner of make sim, which the binary does not link
+            - "!${base-path}/dispatcher/internal/sinktest/*.go" # the sinks' shared tests
             - "!${base-path}/raftnode/raftnodetest/*.go" # a released test harness
             - "!${base-path}/shards/shardstest/*.go" # the released harness for users' tests
             - "!${base-path}/jepsen/**" # the black-box tests
@@ -737,7 +737,7 @@ linters:
   exclusions:
     generated: strict
     rules:
-      - path: (_test\.go$|^internal/replication/sinktest/|^internal/testing/(cluster|process)/)
+      - path: (_test\.go$|^dispatcher/internal/sinktest/|^internal/testing/(cluster|process)/)
         linters: [exhaustive, funlen, gocognit, gochecknoglobals, gosec, forbidigo, noctx]
       - path: _test\.go$ # tests build short strings
         linters: [modernize]

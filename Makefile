@@ -77,7 +77,7 @@ generate: ## generate Go and Python code and the OpenAPI document from the proto
 	sdk/python/generate
 	cp deploy/monitoring/alerts.yaml deploy/helm/weir/
 	go run ./internal/base/errorcodes/generate
-	go test ./api/server ./cmd/weir/internal/cli ./cmd/weir/internal/serve ./docs -run '^TestReferenceOf' -update
+	go test ./api/server ./cmd/weir/internal/cli ./internal/metrics ./docs -run '^TestReferenceOf' -update
 
 .PHONY: docs
 docs: ## build the manual as a site in tmp/site (needs MkDocs Material; ONLY=serve: serve it on loopback)
@@ -127,11 +127,11 @@ nightly: build ## run the long checks, for hours; resumes after an interruption 
 explore: ## run bounded model checking of the state machine and its nodes, for about 20 minutes (ARGS=-short: a reduced run)
 	go run ./internal/testing/explore/cmd/explore $(ARGS)
 
-sim.schedules = GOGC=400 GODEBUG=asyncpreemptoff=1 go test ./dispatcher/control -count=1 -v -timeout 0 -run '^TestSimulation$$' -runs 100000
-sim.failsafe = go test ./dispatcher/control -count=1 -v -timeout 0 -run '^TestSimulationOfFailsafe$$' -runs 5000
-sim.clusters = go run ./cmd/weir/internal/simulate -seeds 2500
-sim.worlds = go run ./cmd/weir/internal/simulate -worlds -seeds 250
-sim.services = go run ./cmd/weir/internal/simulate -services -seeds 1000
+sim.schedules = GOGC=400 GODEBUG=asyncpreemptoff=1 go test ./leader -count=1 -v -timeout 0 -run '^TestSimulation$$' -runs 100000
+sim.failsafe = go test ./leader -count=1 -v -timeout 0 -run '^TestSimulationOfFailsafe$$' -runs 5000
+sim.clusters = go run ./internal/testing/simulate -seeds 2500
+sim.worlds = go run ./internal/testing/simulate -worlds -seeds 250
+sim.services = go run ./internal/testing/simulate -services -seeds 1000
 
 .PHONY: sim
 sim: ## simulate 100,000 schedules of the lease protocol (ONLY=failsafe: 5,000 in failsafe mode; ONLY=clusters: 2,500 whole clusters; ONLY=worlds: 250 worlds of shard groups; ONLY=services: 1,000 of services)
@@ -159,8 +159,8 @@ bench.console = $(NODE_MODULES) && cd bench && go test -tags full,nightly ./spee
 bench.hot-path = go test -tags full ./shards/internal/hotpath -run '^$$' -bench . -benchtime 1x -timeout 30m
 bench.triggers = go test -tags full ./dispatcher/source/postgres -run '^$$' -bench '^BenchmarkEventTriggers$$' -benchtime 1x -timeout 20m
 bench.wake = go test -tags full ./examples/outbox -run '^$$' -bench '^BenchmarkWake$$' -benchtime 200x
-bench.scheduler = go test ./internal/testing/schedbench -run '^$$' -bench . -benchtime 1x -timeout 30m -seed 1
-NODE_MODULES = npm ci --prefix cmd/weir/internal/console
+bench.scheduler = go test ./leader/scheduler/internal/schedbench -run '^$$' -bench . -benchtime 1x -timeout 30m -seed 1
+NODE_MODULES = npm ci --prefix api/console
 
 .PHONY: bench
 bench: build ## run a benchmark of docs/internals/performance.md (ONLY=hot-path, wake, speed, rows, availability, apply, console, triggers or scheduler)

@@ -9,7 +9,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/shellword"
-	"github.com/weir-project/weir/internal/core/noderuntime"
+	"github.com/weir-project/weir/internal/node/noderuntime"
 )
 
 // assignment is what all parts of a worker share: the placement that it runs, and the status that it reports.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/core/noderuntime/placement"
+	"github.com/weir-project/weir/internal/node/noderuntime/placement"
 )
 
 // A sync point concerns every dispatcher of a changefeed, and there can be 100,000. Their reports go into the Raft log, so this

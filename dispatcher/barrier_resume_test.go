@@ -58,7 +58,7 @@ func TestAnInterruptedBarrierIsLeftToTheSuccessorIfTheSinkCanResumeIt(t *testing
 }
 
 // stallReason returns what the node has last reported of its only dispatcher.
-func (l *leader) stallReason() (reason string) {
+func (l *fakeLeader) stallReason() (reason string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for i := range l.heartbeats {

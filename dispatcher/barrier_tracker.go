@@ -8,7 +8,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/core/noderuntime/placement"
+	"github.com/weir-project/weir/internal/node/noderuntime/placement"
 )
 
 // WaitState is the state of a dispatcher that is blocked at a barrier.

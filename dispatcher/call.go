@@ -9,7 +9,7 @@ import (
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/core/noderuntime"
+	"github.com/weir-project/weir/internal/node/noderuntime"
 )
 
 // Every change to a sink goes through sinkConn.call. The difficulty is that a call can be delayed for any length of time, in this

@@ -16,13 +16,13 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/dispatcher/control"
-	"github.com/weir-project/weir/dispatcher/scheduler"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/testing/memlog"
+	"github.com/weir-project/weir/leader"
+	"github.com/weir-project/weir/leader/scheduler"
 )
 
 // smallCluster runs the real state machine, leader and nodes over a log without Raft. Streams, sources and the sink are
@@ -32,7 +32,7 @@ type smallCluster struct {
 
 	t      *testing.T
 	clk    *clock.Bubble
-	leader *control.Leader
+	leader *leader.Leader
 
 	stop    context.CancelFunc
 	running sync.WaitGroup
@@ -47,7 +47,7 @@ func newSmallCluster(t *testing.T) *smallCluster {
 	limits := scheduler.DefaultLimits()
 	limits.ColdStartMS = 0 // the tests start a standby after the owner, and expect it to stay empty
 	var err error
-	c.leader, err = control.New(control.Config{
+	c.leader, err = leader.New(leader.Config{
 		Limits:   limits,
 		Proposer: c, Viewer: c, Appends: c.Appends(), Clock: c.clk, Timers: clock.SystemTimers{}, Timing: fence.DefaultTiming(),
 		StepDown: func(string) {}, WallMS: func() int64 { return 0 }, Logger: hclog.NewNullLogger(),

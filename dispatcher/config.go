@@ -15,8 +15,8 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
-	"github.com/weir-project/weir/internal/core/exitproof"
-	"github.com/weir-project/weir/internal/core/noderuntime"
+	"github.com/weir-project/weir/internal/node/exitproof"
+	"github.com/weir-project/weir/internal/node/noderuntime"
 )
 
 // Dialer connects a node to the leader. Each call must locate the current leader, and must return when its context is done

@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/weir-project/weir/fence/clock"
-	"github.com/weir-project/weir/internal/core/noderuntime"
+	"github.com/weir-project/weir/internal/node/noderuntime"
 )
 
 // spanCopy knows whether the span is being copied or skipped, from the gaps that the sink has recorded for it.

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/dispatcher/session"
-	"github.com/weir-project/weir/internal/core/noderuntime"
+	"github.com/weir-project/weir/internal/node/noderuntime"
 )
 
 // copyMeter estimates the remaining time of a copy. A copy that has moved here begins with the row count of earlier placements,

@@ -31,10 +31,10 @@
 //
 // # Reading the code
 //
-// Registration, the lease, orders and reports are in internal/core/noderuntime, which knows nothing about rows. workload.go plugs
+// Registration, the lease, orders and reports are in internal/node/noderuntime, which knows nothing about rows. workload.go plugs
 // replication into it. Then read worker.go for the life of a dispatcher and its parts, call.go for one fenced call to the sink,
 // write.go for the main loop, and barrier.go for schema changes and sync points.
 //
 // Three packages below this directory belong to Weir's core and not to replication: dispatcher/session has the messages between nodes
-// and the leader, dispatcher/control the leader's loops, and dispatcher/scheduler the placement policy. They import nothing from here.
+// and the leader, leader the leader's loops, and leader/scheduler the placement policy. They import nothing from here.
 package dispatcher

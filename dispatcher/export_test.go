@@ -7,7 +7,7 @@ import (
 )
 
 // FakeLeader is the fake cluster for tests with real sources and sinks, which import this package.
-type FakeLeader struct{ *leader }
+type FakeLeader struct{ *fakeLeader }
 
 // NewFakeLeader returns a cluster that registers and acknowledges everything.
 func NewFakeLeader(t *testing.T) FakeLeader {

@@ -248,7 +248,7 @@ func (b *blackHole) Close() {
 
 // holed makes the first session a black hole, and then hangs calls to the old leader until they time out.
 type holed struct {
-	*leader
+	*fakeLeader
 	cut   chan struct{}
 	opens atomic.Int32
 	hangs int32 // openings that hang after the first one
@@ -260,7 +260,7 @@ func (h *holed) Open(ctx context.Context, hello session.Hello) (session.NodeStre
 		<-ctx.Done()
 		return nil, context.Cause(ctx)
 	}
-	s, err := h.leader.Open(ctx, hello)
+	s, err := h.fakeLeader.Open(ctx, hello)
 	if n == 1 && err == nil {
 		return &blackHole{s, h.cut, make(chan struct{})}, nil
 	}
@@ -275,7 +275,7 @@ func TestField_B53_HungCallBlocksNeitherTheGateNorLeaderDiscovery(t *testing.T) 
 		synctest.Test(t, func(t *testing.T) {
 			h := &holed{cut: make(chan struct{}), hangs: hangs}
 			r := newRig(t, newWorld(tx(10, 1)), func(c *Config) {
-				h.leader = c.Dialer.(*leader)
+				h.fakeLeader = c.Dialer.(*fakeLeader)
 				c.Dialer = h
 			})
 			r.leader.order(startOrder(1, 50))

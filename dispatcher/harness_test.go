@@ -19,7 +19,7 @@ import (
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/core/noderuntime/placement"
+	"github.com/weir-project/weir/internal/node/noderuntime/placement"
 )
 
 var errBroken = errors.New("stream is broken")
@@ -78,8 +78,8 @@ type codeError string
 
 func (e codeError) Error() string { return string(e) + ": refused by the test" }
 
-// leader is a fake cluster, scripted by the test.
-type leader struct {
+// fakeLeader is a fake cluster, scripted by the test.
+type fakeLeader struct {
 	t *testing.T
 
 	mu            sync.Mutex
@@ -107,14 +107,14 @@ type leader struct {
 	reply          func(r *fsm.BarrierReport) []fsm.Reason
 }
 
-func newLeader(t *testing.T) *leader {
+func newLeader(t *testing.T) *fakeLeader {
 	t.Helper()
-	return &leader{t: t, acks: true, ackReports: true, term: 3, index: 100, incarnation: 40}
+	return &fakeLeader{t: t, acks: true, ackReports: true, term: 3, index: 100, incarnation: 40}
 }
 
 const testLease = 2 * time.Second
 
-func (l *leader) Register(_ context.Context, r session.Registration) (session.Registered, error) {
+func (l *fakeLeader) Register(_ context.Context, r session.Registration) (session.Registered, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.registrations = append(l.registrations, r)
@@ -131,7 +131,7 @@ func (l *leader) Register(_ context.Context, r session.Registration) (session.Re
 	}, nil
 }
 
-func (l *leader) Open(_ context.Context, h session.Hello) (session.NodeStream, error) {
+func (l *fakeLeader) Open(_ context.Context, h session.Hello) (session.NodeStream, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.hellos = append(l.hellos, h)
@@ -148,14 +148,14 @@ func (l *leader) Open(_ context.Context, h session.Hello) (session.NodeStream, e
 	return p, nil
 }
 
-func (l *leader) Goodbye(_ context.Context, g fsm.Goodbye) error {
+func (l *fakeLeader) Goodbye(_ context.Context, g fsm.Goodbye) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.goodbyes = append(l.goodbyes, g)
 	return l.goodbyeErr
 }
 
-func (l *leader) serve(p *pipe) {
+func (l *fakeLeader) serve(p *pipe) {
 	for {
 		select {
 		case <-p.broken:
@@ -166,7 +166,7 @@ func (l *leader) serve(p *pipe) {
 	}
 }
 
-func (l *leader) take(p *pipe, m session.FromNode) {
+func (l *fakeLeader) take(p *pipe, m session.FromNode) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
@@ -201,7 +201,7 @@ func (l *leader) take(p *pipe, m session.FromNode) {
 }
 
 // respond responds to a barrier message, unless one of its reports is dropped.
-func (l *leader) respond(p *pipe, m *session.BarrierReport) {
+func (l *fakeLeader) respond(p *pipe, m *session.BarrierReport) {
 	var answers []fsm.Reason
 	for i := range m.Reports {
 		var got []fsm.Reason
@@ -228,7 +228,7 @@ func always(answer fsm.Reason) func(r *fsm.BarrierReport) []fsm.Reason {
 }
 
 // takeBarrierReports returns the barrier reports received since the last call.
-func (l *leader) takeBarrierReports() []fsm.BarrierReport {
+func (l *fakeLeader) takeBarrierReports() []fsm.BarrierReport {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var out []fsm.BarrierReport
@@ -240,7 +240,7 @@ func (l *leader) takeBarrierReports() []fsm.BarrierReport {
 }
 
 // orderBarriers sends barrier orders from a new state.
-func (l *leader) orderBarriers(orders ...fsm.BarrierOrder) {
+func (l *fakeLeader) orderBarriers(orders ...fsm.BarrierOrder) {
 	l.mu.Lock()
 	l.index++
 	o := &session.Orders{Term: l.term, Index: l.index, Barriers: orders}
@@ -249,21 +249,21 @@ func (l *leader) orderBarriers(orders ...fsm.BarrierOrder) {
 }
 
 // leaseEnd returns the lease deadline that follows from the leader's acks.
-func (l *leader) leaseEnd() time.Time {
+func (l *fakeLeader) leaseEnd() time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.lastHeartbeat.Add(testLease)
 }
 
 // set changes the leader's behaviour.
-func (l *leader) set(change func()) {
+func (l *fakeLeader) set(change func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	change()
 }
 
 // send sends a message in the current session.
-func (l *leader) send(m session.FromLeader) {
+func (l *fakeLeader) send(m session.FromLeader) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	require.NotNil(l.t, l.current, "no session")
@@ -271,7 +271,7 @@ func (l *leader) send(m session.FromLeader) {
 }
 
 // order sends orders from a new state. No message from a newer state can overtake them.
-func (l *leader) order(orders ...fsm.Order) placement.Version {
+func (l *fakeLeader) order(orders ...fsm.Order) placement.Version {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	require.NotNil(l.t, l.current, "no session")
@@ -281,19 +281,19 @@ func (l *leader) order(orders ...fsm.Order) placement.Version {
 	return at
 }
 
-func (l *leader) orderAt(at placement.Version, orders ...fsm.Order) { l.send(ordersOf(at, orders)) }
+func (l *fakeLeader) orderAt(at placement.Version, orders ...fsm.Order) { l.send(ordersOf(at, orders)) }
 
 func ordersOf(at placement.Version, orders []fsm.Order) session.FromLeader {
 	return session.FromLeader{Orders: &session.Orders{Term: at.Term, Index: at.Index, Orders: orders}}
 }
 
 // fence tells the node that its incarnation has ended.
-func (l *leader) fence() {
+func (l *fakeLeader) fence() {
 	l.send(session.FromLeader{Close: &session.Close{Reason: codeStaleIncarnation, Text: "the incarnation has expired"}})
 }
 
 // reported returns the reports of a pair, in order.
-func (l *leader) reported(d fsm.DispatcherID, e fsm.Epoch) []fsm.PlacementReport {
+func (l *fakeLeader) reported(d fsm.DispatcherID, e fsm.Epoch) []fsm.PlacementReport {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var out []fsm.PlacementReport
@@ -306,7 +306,7 @@ func (l *leader) reported(d fsm.DispatcherID, e fsm.Epoch) []fsm.PlacementReport
 }
 
 // kinds returns what was reported of a pair, in order.
-func (l *leader) kinds(d fsm.DispatcherID, e fsm.Epoch) []fsm.ReportKind {
+func (l *fakeLeader) kinds(d fsm.DispatcherID, e fsm.Epoch) []fsm.ReportKind {
 	var out []fsm.ReportKind
 	for _, r := range l.reported(d, e) {
 		out = append(out, r.What)
@@ -314,7 +314,7 @@ func (l *leader) kinds(d fsm.DispatcherID, e fsm.Epoch) []fsm.ReportKind {
 	return out
 }
 
-func (l *leader) heartbeat() session.Heartbeat {
+func (l *fakeLeader) heartbeat() session.Heartbeat {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	require.NotEmpty(l.t, l.heartbeats)
@@ -629,7 +629,7 @@ func (r *fakeReader) Close() error {
 // rig is a running node under test.
 type rig struct {
 	t      *testing.T
-	leader *leader
+	leader *fakeLeader
 	world  *world
 	node   *Node
 	clock  *clock.Skewed

@@ -15,7 +15,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/core/noderuntime/placement"
+	"github.com/weir-project/weir/internal/node/noderuntime/placement"
 )
 
 var startFailedOnly = []fsm.ReportKind{fsm.ReportStartFailed}

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/weir-project/weir/internal/core/labels"
-	"github.com/weir-project/weir/internal/core/noderuntime"
+	"github.com/weir-project/weir/internal/base/labels"
+	"github.com/weir-project/weir/internal/node/noderuntime"
 )
 
 // Node is a worker process that replicates rows. It registers with the cluster, keeps a session with the leader, and runs the

@@ -12,7 +12,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/core/noderuntime/placement"
+	"github.com/weir-project/weir/internal/node/noderuntime/placement"
 )
 
 var (
@@ -595,7 +595,7 @@ func TestInvalidConfigurationNamesTheField(t *testing.T) {
 // The node's and the servers' settings are each valid, but together they would pause a healthy node.
 func TestLeaseTooShortForTheClustersPeriodsIsRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, newWorld(), func(c *Config) { c.Dialer.(*leader).period = 1600 })
+		r := newRig(t, newWorld(), func(c *Config) { c.Dialer.(*fakeLeader).period = 1600 })
 		var setting *fence.SettingError
 		require.ErrorAs(t, <-r.result, &setting)
 		require.Equal(t, fence.CodeLeaseTooShort, setting.Code)

@@ -26,8 +26,8 @@ import (
 )
 
 const (
-	shopLog   = "../cmd/weir/demo/shop.wal2json.ndjson.gz"
-	shopFinal = "../cmd/weir/demo/shop.final.tar.gz"
+	shopLog   = "../cmd/weir/internal/demo/shop.wal2json.ndjson.gz"
+	shopFinal = "../cmd/weir/internal/demo/shop.final.tar.gz"
 )
 
 // Two tables of the shop log go through a real node into a real database while the lease lapses and the incarnation is

@@ -9,11 +9,11 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/dispatcher/control"
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/testing/memlog"
+	"github.com/weir-project/weir/leader"
 )
 
 // Generation is a smallCluster with one node that runs in real time, for tests with real sources and sinks.
@@ -38,7 +38,7 @@ func StartGeneration(t *testing.T, number fsm.Generation, backup *fsm.View, sour
 		c.do(&fsm.Tick{ElapsedMS: fsm.MaxTickMS})
 	}
 	var err error
-	c.leader, err = control.New(control.Config{
+	c.leader, err = leader.New(leader.Config{
 		Proposer: c, Viewer: c, Appends: c.Appends(), Clock: c.clk, Timers: clock.SystemTimers{}, Timing: fence.DefaultTiming(),
 		StepDown: func(string) {}, WallMS: func() int64 { return 0 }, Logger: hclog.NewNullLogger(),
 	})

@@ -8,7 +8,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/internal/base/advice"
-	"github.com/weir-project/weir/internal/core/noderuntime"
+	"github.com/weir-project/weir/internal/node/noderuntime"
 )
 
 // Reason codes of placements that failed. A *StopError supplies its own.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/core/noderuntime"
+	"github.com/weir-project/weir/internal/node/noderuntime"
 )
 
 // WorkerPhase is the lifecycle phase of a dispatcher on this node.

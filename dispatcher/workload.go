@@ -3,7 +3,7 @@ package dispatcher
 import (
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/core/noderuntime"
+	"github.com/weir-project/weir/internal/node/noderuntime"
 )
 
 // workload connects replication to one incarnation of the node runtime. It creates a worker for each placement, and handles the

@@ -9,7 +9,7 @@ import (
 )
 
 // A worker can be lost with its machine, through a bad release, or because one of its shards kills it. From [Level6] on, the state
-// records only what happened, and no decision of Apply depends on those records. Package internal/core/policy/crashpolicy draws the conclusions,
+// records only what happened, and no decision of Apply depends on those records. Package leader/policy/crashpolicy draws the conclusions,
 // so its rules can change without a feature level.
 
 // These limits bound the size of a group's records. The oldest losses are dropped first.

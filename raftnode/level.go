@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/core/featurelevel"
+	"github.com/weir-project/weir/internal/base/featurelevel"
 )
 
 // bootstrapBy is the requester's name in a cluster's first BeginGeneration. A new cluster starts at level 1, and should rise to

@@ -10,7 +10,7 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/core/exitproof"
+	"github.com/weir-project/weir/internal/node/exitproof"
 )
 
 // NoLockDir is the value of Config.LockDir that switches the proof of exit off.

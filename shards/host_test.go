@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/core/labels"
+	"github.com/weir-project/weir/internal/base/labels"
 )
 
 func TestOnlyAWorkerWithoutANameDeclaresItsHost(t *testing.T) {

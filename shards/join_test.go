@@ -24,7 +24,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/core/noderuntime"
+	"github.com/weir-project/weir/internal/node/noderuntime"
 )
 
 type bubbleClock struct{ origin time.Time }

@@ -4,7 +4,7 @@ import (
 	"strconv"
 
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/core/shardkey"
+	"github.com/weir-project/weir/internal/base/shardkey"
 )
 
 // Keys is the set of keys whose hash, modulo Count, is Number. It is zero for a named shard, whose keys only the application knows.

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/fence"
-	"github.com/weir-project/weir/internal/core/noderuntime"
+	"github.com/weir-project/weir/internal/node/noderuntime"
 	"github.com/weir-project/weir/shards/internal/traffic"
 	"github.com/weir-project/weir/shards/internal/worker"
 )

@@ -13,7 +13,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/core/shardkey"
+	"github.com/weir-project/weir/internal/base/shardkey"
 	"github.com/weir-project/weir/shards/internal/worker"
 )
 

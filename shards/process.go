@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/weir-project/weir/internal/core/exitproof"
+	"github.com/weir-project/weir/internal/node/exitproof"
 	"github.com/weir-project/weir/shards/internal/traffic"
 	"github.com/weir-project/weir/shards/internal/worker"
 )

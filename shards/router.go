@@ -12,7 +12,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/core/shardkey"
+	"github.com/weir-project/weir/internal/base/shardkey"
 )
 
 // The errors of a [Router], for [errors.Is].

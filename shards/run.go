@@ -13,9 +13,9 @@ import (
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/core/exitproof"
-	"github.com/weir-project/weir/internal/core/labels"
-	"github.com/weir-project/weir/internal/core/noderuntime"
+	"github.com/weir-project/weir/internal/base/labels"
+	"github.com/weir-project/weir/internal/node/exitproof"
+	"github.com/weir-project/weir/internal/node/noderuntime"
 	"github.com/weir-project/weir/shards/internal/worker"
 )
 

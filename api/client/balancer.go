@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/api/internal/conns"
-	"github.com/weir-project/weir/api/internal/outcome"
+	"github.com/weir-project/weir/internal/rpc/outcome"
 )
 
 // A client may know only the address of a load balancer, and have no route to the addresses that the servers advertise.

@@ -11,12 +11,12 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/weir-project/weir/api/internal/commands"
 	"github.com/weir-project/weir/api/internal/conns"
-	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/internal/base/advice"
 	"github.com/weir-project/weir/internal/base/dialer"
+	"github.com/weir-project/weir/internal/rpc/commands"
+	"github.com/weir-project/weir/internal/rpc/outcome"
 )
 
 // errNoStream is returned by NewStream. NodeDialer, Backup and Watch open their streams directly.

@@ -10,9 +10,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"google.golang.org/grpc/metadata"
 
-	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/rpc/outcome"
 )
 
 const (

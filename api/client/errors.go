@@ -13,12 +13,12 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/weir-project/weir/api/internal/conns"
-	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/internal/base/advice"
 	"github.com/weir-project/weir/internal/base/dialer"
 	"github.com/weir-project/weir/internal/base/errorcodes"
 	"github.com/weir-project/weir/internal/base/identity"
+	"github.com/weir-project/weir/internal/rpc/outcome"
 )
 
 // Class is the outcome of an unsuccessful request.

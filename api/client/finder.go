@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/weir-project/weir/api/internal/outcome"
+	"github.com/weir-project/weir/internal/rpc/outcome"
 )
 
 // maxAddresses bounds the number of known server addresses.

@@ -7,12 +7,12 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/weir-project/weir/api/internal/commands"
-	"github.com/weir-project/weir/api/internal/outcome"
-	"github.com/weir-project/weir/api/internal/replication/planning"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/dispatcher/changefeed/slotname"
+	"github.com/weir-project/weir/dispatcher/coordinator/planning"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/replication/slotname"
+	"github.com/weir-project/weir/internal/rpc/commands"
+	"github.com/weir-project/weir/internal/rpc/outcome"
 )
 
 // LocalPlanning configures [Client.PlanLocally].

@@ -5,9 +5,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/internal/rpc/outcome"
 )
 
 // logTimeTTL is how long a cached log time is used for new requests. A request stamped with an old time is rejected, and

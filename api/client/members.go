@@ -10,10 +10,10 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/weir-project/weir/api/internal/nodewire"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/internal/rpc/nodewire"
 )
 
 // Members lists the servers by id, with their replication progress.

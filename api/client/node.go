@@ -6,11 +6,11 @@ import (
 	"strconv"
 	"sync"
 
-	"github.com/weir-project/weir/api/internal/nodewire"
-	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/rpc/nodewire"
+	"github.com/weir-project/weir/internal/rpc/outcome"
 )
 
 // NodeDialer connects a worker's runtime to the leader. It is safe for concurrent use. Errors are *[Error].

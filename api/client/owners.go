@@ -9,9 +9,9 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/weir-project/weir/api/internal/conns"
-	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/rpc/outcome"
 )
 
 // WatchOwners yields the updates of a group's routing table, and continues at another server when one fails. An update is never a

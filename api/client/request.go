@@ -7,8 +7,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/internal/rpc/outcome"
 )
 
 // NewRequest returns a header with a new request id and the current log time, which it reads from the leader. A caller

@@ -17,11 +17,11 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/weir-project/weir/api/internal/conns"
-	"github.com/weir-project/weir/api/internal/nodewire"
-	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/internal/base/dialer"
+	"github.com/weir-project/weir/internal/rpc/nodewire"
+	"github.com/weir-project/weir/internal/rpc/outcome"
 )
 
 // Open finds the leader and opens a session. The context bounds only the handshake; the stream lasts until it is closed or

@@ -3,8 +3,8 @@ package client
 import (
 	"errors"
 
-	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/internal/base/identity"
+	"github.com/weir-project/weir/internal/rpc/outcome"
 )
 
 // TLSFiles are the paths of the cluster's CA bundle and of the client's certificate and key, as written by

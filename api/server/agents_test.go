@@ -20,8 +20,8 @@ import (
 	"github.com/weir-project/weir/api/server"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/changefeed/slotname"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/replication/slotname"
 )
 
 const (

@@ -7,14 +7,14 @@ import (
 
 	"google.golang.org/grpc/metadata"
 
-	"github.com/weir-project/weir/api/internal/apierror"
-	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/internal/scope"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
 	"github.com/weir-project/weir/internal/base/identity"
 	"github.com/weir-project/weir/internal/base/identity/grpctls"
+	"github.com/weir-project/weir/internal/rpc/apierror"
+	"github.com/weir-project/weir/internal/rpc/outcome"
 )
 
 // permission says who may call a method.

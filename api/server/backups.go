@@ -7,9 +7,9 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm/logcodec"
+	"github.com/weir-project/weir/internal/rpc/apierror"
 )
 
 // backupChunk keeps messages well below gRPC's default limit of 4 MiB.

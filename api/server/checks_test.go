@@ -12,9 +12,9 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/server"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/dispatcher/changefeed/health"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/replication/health"
 )
 
 func TestOnlyTheNamedAgentChecksItsAccess(t *testing.T) {

@@ -10,15 +10,15 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/internal/conns"
-	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/internal/scope"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/identity"
+	"github.com/weir-project/weir/internal/rpc/apierror"
+	"github.com/weir-project/weir/internal/rpc/outcome"
 )
 
 // probeTimeout bounds each of a probe's two rounds of RPCs.

@@ -7,17 +7,17 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weir-project/weir/api/internal/nodewire"
-	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/internal/scope"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/dispatcher/changefeed/health"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/identity"
-	"github.com/weir-project/weir/internal/replication/health"
+	"github.com/weir-project/weir/internal/rpc/nodewire"
+	"github.com/weir-project/weir/internal/rpc/outcome"
 )
 
-// The rules for changefeeds and groups are in internal/replication/health, because their health has the same source as their concerns. Servers,
+// The rules for changefeeds and groups are in dispatcher/changefeed/health, because their health has the same source as their concerns. Servers,
 // nodes and operators have only concerns, and their rules are in this package. The metric weir_concerns exports the whole list.
 
 const (

@@ -6,11 +6,11 @@ import (
 
 	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/dispatcher/changefeed/health"
+	"github.com/weir-project/weir/dispatcher/changefeed/taskreason"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
 	"github.com/weir-project/weir/internal/base/shellword"
-	"github.com/weir-project/weir/internal/replication/health"
-	"github.com/weir-project/weir/internal/replication/taskreason"
 )
 
 const reasonDrainBlocked = "DRAIN_BLOCKED"

@@ -10,11 +10,11 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/rpc/outcome"
 )
 
 const (

@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
-	"github.com/weir-project/weir/api/internal/nodewire"
 	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/rpc/nodewire"
 )
 
 func (s *Server) changefeedToProto(ctx context.Context, view *fsm.View, f fsm.Changefeed) *weirv1.Changefeed {

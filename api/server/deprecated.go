@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/rpc/apierror"
 )
 
 // The parts of a [Backend].

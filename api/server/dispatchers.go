@@ -7,11 +7,11 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/internal/scope"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/rpc/apierror"
 )
 
 // maxSortedRows is the most dispatchers of one table that a page sorts in memory. Larger tables use a scan by id.

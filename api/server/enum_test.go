@@ -8,8 +8,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/dispatcher/changefeed/slotname"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/replication/slotname"
 )
 
 // The server converts enums by value, so both sides must define exactly the same values.

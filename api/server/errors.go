@@ -1,6 +1,6 @@
 package server
 
-import "github.com/weir-project/weir/api/internal/apierror"
+import "github.com/weir-project/weir/internal/rpc/apierror"
 
 // Error is an error of the API layer, as opposed to a verdict. A [Backend] returns one to choose the response. All fields but
 // Kind are optional:

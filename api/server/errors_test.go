@@ -15,10 +15,10 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/internal/apitest"
-	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/server"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/rpc/outcome"
 )
 
 // fullFacts sets every field, to detect any that the conversion drops.

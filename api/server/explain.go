@@ -4,11 +4,11 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/weir-project/weir/api/internal/apierror"
-	"github.com/weir-project/weir/api/internal/commands"
 	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/rpc/apierror"
+	"github.com/weir-project/weir/internal/rpc/commands"
 )
 
 // ExplainDispatcher implements weir.v1.

@@ -12,10 +12,10 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/internal/apitest"
-	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/server"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/rpc/outcome"
 )
 
 // withSlowPeers makes each message to another server take time. Fake time advances only while all goroutines wait, so without a delay

@@ -8,12 +8,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weir-project/weir/api/internal/apierror"
-	"github.com/weir-project/weir/api/internal/host"
 	"github.com/weir-project/weir/api/internal/reach"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/rpc/apierror"
+	"github.com/weir-project/weir/internal/rpc/host"
 )
 
 const (

@@ -1,10 +1,10 @@
 package server
 
 import (
-	"github.com/weir-project/weir/api/internal/commands"
 	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/rpc/commands"
 )
 
 // A tool that predates groups takes every dispatcher for a part of a changefeed, and every node for an agent. It might move or drain

@@ -5,13 +5,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/dispatcher/scheduler"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/core/liveness"
-	"github.com/weir-project/weir/internal/groups/grouphealth"
+	"github.com/weir-project/weir/internal/base/liveness"
+	"github.com/weir-project/weir/internal/rpc/apierror"
+	"github.com/weir-project/weir/leader/scheduler"
+	grouphealth "github.com/weir-project/weir/shards/health"
 )
 
 // contactSource is an optional extension of SoftState.

@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/dispatcher/changefeed/health"
+	"github.com/weir-project/weir/dispatcher/changefeed/sourcestatus"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/replication/health"
-	"github.com/weir-project/weir/internal/replication/sourcestatus"
 )
 
 // healthSource is an optional extension of SoftState.

@@ -4,10 +4,10 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/internal/history"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/rpc/apierror"
 )
 
 // maxEventKinds bounds a filter that every stored event is compared with.

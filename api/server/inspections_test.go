@@ -11,10 +11,10 @@ import (
 
 	"github.com/weir-project/weir/api/server"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/dispatcher/changefeed/health"
+	"github.com/weir-project/weir/dispatcher/changefeed/inspection"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/replication/health"
-	"github.com/weir-project/weir/internal/replication/inspection"
 )
 
 // inspectedState stands in for the leader's loop: it records inspections, and derives health from them.

@@ -11,12 +11,12 @@ import (
 	"google.golang.org/grpc/tap"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/internal/bounds"
 	"github.com/weir-project/weir/api/internal/quota"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/internal/base/identity"
 	"github.com/weir-project/weir/internal/base/identity/grpctls"
+	"github.com/weir-project/weir/internal/rpc/apierror"
 )
 
 // Every call passes through this file before the interceptors see it, over gRPC and over HTTP:

@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/rpc/apierror"
 )
 
 // Membership is an optional interface of a [Backend] that inspects and changes the Raft configuration.

@@ -4,11 +4,11 @@ import (
 	"context"
 	"slices"
 
-	"github.com/weir-project/weir/api/internal/commands"
 	"github.com/weir-project/weir/api/internal/scope"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/dispatcher/changefeed/health"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/replication/health"
+	"github.com/weir-project/weir/internal/rpc/commands"
 )
 
 // These keep responses within the size limit of a message.

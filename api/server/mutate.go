@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 
-	"github.com/weir-project/weir/api/internal/apierror"
-	"github.com/weir-project/weir/api/internal/commands"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/rpc/apierror"
+	"github.com/weir-project/weir/internal/rpc/commands"
 )
 
 // mutate decides a request that changes something, and returns a rejection as an error. Most requests are complete: they are

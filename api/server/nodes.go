@@ -3,10 +3,10 @@ package server
 import (
 	"context"
 
-	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/internal/scope"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/rpc/apierror"
 )
 
 // ListNodes implements weir.v1.

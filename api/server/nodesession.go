@@ -15,16 +15,16 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"github.com/weir-project/weir/api/internal/apierror"
-	"github.com/weir-project/weir/api/internal/commands"
-	"github.com/weir-project/weir/api/internal/host"
-	"github.com/weir-project/weir/api/internal/nodewire"
-	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/internal/reach"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/rpc/apierror"
+	"github.com/weir-project/weir/internal/rpc/commands"
+	"github.com/weir-project/weir/internal/rpc/host"
+	"github.com/weir-project/weir/internal/rpc/nodewire"
+	"github.com/weir-project/weir/internal/rpc/outcome"
 )
 
 // Register implements weir.v1.

@@ -5,9 +5,9 @@ import (
 	"crypto/sha256"
 	"fmt"
 
-	"github.com/weir-project/weir/api/internal/commands"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/rpc/commands"
 )
 
 // This file changes the policy of a cluster at feature level 1 (release 0.1.0) or 2.

@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 	"hash/fnv"
 
-	"github.com/weir-project/weir/api/internal/apierror"
+	"github.com/weir-project/weir/internal/rpc/apierror"
 )
 
 const (

@@ -3,7 +3,7 @@ package server
 import (
 	"time"
 
-	"github.com/weir-project/weir/api/internal/nodewire"
+	"github.com/weir-project/weir/internal/rpc/nodewire"
 )
 
 // connectPeriod is how often a server checks its connections to the other members.

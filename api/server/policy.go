@@ -3,9 +3,9 @@ package server
 import (
 	"context"
 
-	"github.com/weir-project/weir/api/internal/commands"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/rpc/commands"
 )
 
 // GetPolicy implements weir.v1.

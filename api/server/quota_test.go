@@ -15,14 +15,14 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/internal/apitest"
-	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/internal/quota"
 	"github.com/weir-project/weir/api/server"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/capability"
 	"github.com/weir-project/weir/internal/base/identity/grpctls"
-	"github.com/weir-project/weir/internal/core/capability"
+	"github.com/weir-project/weir/internal/rpc/outcome"
 )
 
 // reportsTo makes a server pass on the first report of each session.

@@ -10,7 +10,6 @@ import (
 
 	"google.golang.org/grpc/metadata"
 
-	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/internal/rejections"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fence/clock"
@@ -19,8 +18,9 @@ import (
 	"github.com/weir-project/weir/internal/base/errorcodes"
 	"github.com/weir-project/weir/internal/base/identity"
 	"github.com/weir-project/weir/internal/base/redact"
-	"github.com/weir-project/weir/internal/core/shardkey"
-	"github.com/weir-project/weir/internal/groups/grouphealth"
+	"github.com/weir-project/weir/internal/base/shardkey"
+	"github.com/weir-project/weir/internal/rpc/outcome"
+	grouphealth "github.com/weir-project/weir/shards/health"
 )
 
 const reasonNodesRejected = "NODES_REJECTED"

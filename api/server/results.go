@@ -12,13 +12,13 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/weir-project/weir/api/internal/audit"
-	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
 	"github.com/weir-project/weir/internal/base/identity"
 	"github.com/weir-project/weir/internal/base/identity/grpctls"
+	"github.com/weir-project/weir/internal/rpc/outcome"
 )
 
 // The audit log and the table of rejected nodes are fed with the result that a caller gets, after all checks and handlers. A new method

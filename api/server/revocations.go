@@ -4,10 +4,10 @@ import (
 	"context"
 	"slices"
 
-	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/identity"
+	"github.com/weir-project/weir/internal/rpc/apierror"
 )
 
 // Revoke implements weir.v1.

@@ -8,12 +8,12 @@ import (
 
 	"google.golang.org/grpc/metadata"
 
-	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/internal/reach"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/identity"
+	"github.com/weir-project/weir/internal/rpc/outcome"
 )
 
 // linkPeriod is how often a server looks at its links to the other members.

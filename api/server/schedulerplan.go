@@ -5,8 +5,8 @@ import (
 
 	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/dispatcher/scheduler"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/leader/scheduler"
 )
 
 // planSource is an optional extension of SoftState. Both methods return false unless this server is the leader.

@@ -12,10 +12,10 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/weir-project/weir/api/internal/apitest"
-	"github.com/weir-project/weir/api/internal/nodewire"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/rpc/nodewire"
 )
 
 func hello() session.Hello {

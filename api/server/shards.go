@@ -8,12 +8,12 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/core/shardkey"
-	"github.com/weir-project/weir/internal/groups/grouphealth"
+	"github.com/weir-project/weir/internal/base/shardkey"
+	"github.com/weir-project/weir/internal/rpc/apierror"
+	grouphealth "github.com/weir-project/weir/shards/health"
 )
 
 // ListShards implements weir.v1.

@@ -3,8 +3,8 @@ package server
 import (
 	"context"
 
-	"github.com/weir-project/weir/api/internal/replication/jobs"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/dispatcher/coordinator/jobs"
 	"github.com/weir-project/weir/fsm"
 )
 

@@ -3,11 +3,11 @@ package server
 import (
 	"context"
 
-	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/groups/grouphealth"
+	"github.com/weir-project/weir/internal/rpc/apierror"
+	grouphealth "github.com/weir-project/weir/shards/health"
 )
 
 // GetStateAt implements weir.v1.

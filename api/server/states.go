@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/rpc/outcome"
 )
 
 // StateChecker is an optional interface of a [Backend] that compares its state with those of the other servers.

@@ -3,10 +3,10 @@ package server
 import (
 	"context"
 
-	"github.com/weir-project/weir/api/internal/commands"
-	"github.com/weir-project/weir/api/internal/nodewire"
 	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/internal/rpc/commands"
+	"github.com/weir-project/weir/internal/rpc/nodewire"
 )
 
 // AddTables implements weir.v1.

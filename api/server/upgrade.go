@@ -5,10 +5,10 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/weir-project/weir/api/internal/host"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/core/featurelevel"
+	"github.com/weir-project/weir/internal/base/featurelevel"
+	"github.com/weir-project/weir/internal/rpc/host"
 )
 
 // announcementWaitMS is how long an upgrade waits for a restarted server to announce its feature level.

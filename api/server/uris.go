@@ -6,10 +6,10 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/dispatcher/address"
-	"github.com/weir-project/weir/internal/replication/feeduri"
+	"github.com/weir-project/weir/dispatcher/changefeed/feeduri"
+	"github.com/weir-project/weir/internal/base/address"
+	"github.com/weir-project/weir/internal/rpc/apierror"
 )
 
 // connectionString matches text such as "host=db password=x", which has no scheme and may contain a secret. It does not

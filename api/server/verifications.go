@@ -3,9 +3,9 @@ package server
 import (
 	"context"
 
-	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/rpc/apierror"
 )
 
 // VerifyChangefeed implements weir.v1.

@@ -6,18 +6,18 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/weir-project/weir/api/internal/apierror"
-	"github.com/weir-project/weir/api/internal/host"
-	"github.com/weir-project/weir/api/internal/nodewire"
-	"github.com/weir-project/weir/api/internal/replication/reconciler"
-	"github.com/weir-project/weir/api/internal/replication/taskboard"
-	"github.com/weir-project/weir/api/internal/replication/verification"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/dispatcher/changefeed/feeduri"
+	"github.com/weir-project/weir/dispatcher/changefeed/health"
+	"github.com/weir-project/weir/dispatcher/changefeed/inspection"
+	"github.com/weir-project/weir/dispatcher/changefeed/taskreason"
+	"github.com/weir-project/weir/dispatcher/coordinator/reconciler"
+	"github.com/weir-project/weir/dispatcher/coordinator/taskboard"
+	"github.com/weir-project/weir/dispatcher/coordinator/verification"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/replication/feeduri"
-	"github.com/weir-project/weir/internal/replication/health"
-	"github.com/weir-project/weir/internal/replication/inspection"
-	"github.com/weir-project/weir/internal/replication/taskreason"
+	"github.com/weir-project/weir/internal/rpc/apierror"
+	"github.com/weir-project/weir/internal/rpc/host"
+	"github.com/weir-project/weir/internal/rpc/nodewire"
 )
 
 const (

@@ -7,11 +7,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/internal/quota"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/identity"
+	"github.com/weir-project/weir/internal/rpc/apierror"
 )
 
 // All workers of a group share the certificate GROUP.worker.weir. It is deployed with an application, which may belong to another

@@ -7,11 +7,11 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/internal/scope"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/internal/base/identity"
+	"github.com/weir-project/weir/internal/rpc/outcome"
 )
 
 // This file decides whose text package workertext takes, and who is shown it.

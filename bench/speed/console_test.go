@@ -42,7 +42,7 @@ func BenchmarkConsole(b *testing.B) {
 			return err
 		}
 		follower := (w.leader + 1) % servers
-		script := exec.CommandContext(ctx, "node", "../../cmd/weir/internal/console/test/bench.js", "http://"+w.address(follower, 2))
+		script := exec.CommandContext(ctx, "node", "../../api/console/test/bench.js", "http://"+w.address(follower, 2))
 		script.Stdout, script.Stderr = os.Stdout, os.Stderr
 		return script.Run()
 	})

@@ -5,7 +5,7 @@ import (
 	"strconv"
 
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/internal/replication/keyformat"
+	"github.com/weir-project/weir/dispatcher/changefeed/keyformat"
 )
 
 // Encode returns the encoded key for the primary key columns, given in key order. It fails if a value is invalid for its

@@ -3,11 +3,11 @@ package mutants
 // policyMutants remove each rule of the policy for errors and crashes. The test that fails is the situation which needs that rule.
 func policyMutants() (all []leaseMutant) {
 	const (
-		losses, strikes  = "internal/core/policy/crashpolicy/losses.go", "internal/core/policy/crashpolicy/strikes.go"
-		waits, probation = "internal/core/policy/crashpolicy/waits.go", "internal/core/policy/crashpolicy/probation.go"
-		choose, isolate  = "dispatcher/scheduler/choose.go", "dispatcher/scheduler/isolate.go"
-		errors, suspects = "dispatcher/scheduler/shard_errors.go", "dispatcher/scheduler/peer_comparison.go"
-		failures         = "dispatcher/scheduler/failures.go"
+		losses, strikes  = "leader/policy/crashpolicy/losses.go", "leader/policy/crashpolicy/strikes.go"
+		waits, probation = "leader/policy/crashpolicy/waits.go", "leader/policy/crashpolicy/probation.go"
+		choose, isolate  = "leader/scheduler/choose.go", "leader/scheduler/isolate.go"
+		errors, suspects = "leader/scheduler/shard_errors.go", "leader/scheduler/peer_comparison.go"
+		failures         = "leader/scheduler/failures.go"
 	)
 	for _, m := range []struct{ rule, file, old, mutated, test string }{
 		// The rules for crashes. Their number is limited, so that a person on call can predict them.
@@ -19,7 +19,7 @@ func policyMutants() (all []leaseMutant) {
 		{"clearing", strikes, "if r.ranMS >= r.ClearMS {", "if false {", "TestCrash_ALongerRunClearsAShard"},
 		{"head-start", waits, "return HoldMS\n", "return costlyMS\n", "TestCrash_ManyRepairedShardsRecoverTogether"},
 		{"spreading", choose, "case c.crashes.Strikes > 1:", "case false:", "TestCrash_SpreadingLeavesASlowOneWithTheMostStrikes"},
-		{"waves", "dispatcher/scheduler/crashes.go", "return c.Suspect &&", "return false &&", "TestCrash_APromptOneIsFoundSoon"},
+		{"waves", "leader/scheduler/crashes.go", "return c.Suspect &&", "return false &&", "TestCrash_APromptOneIsFoundSoon"},
 		{"suspects-on-probation", choose, "stranded || c.crashes.Suspect", "stranded", "TestCrash_SuspectsUseWorkersOnProbation"},
 		{"isolation", strikes, "r.implicated() &&", "r.Strikes >= Repeated &&", "TestCrash_SlowOnesIsolateNoShard"},
 		{"slow-crashes", strikes, "shorterMS > promptMS &&", "shorterMS > horizonMS &&", "TestCrash_TwoSlowOnesEndAnIsolation"},
@@ -49,7 +49,7 @@ func policyMutants() (all []leaseMutant) {
 	} {
 		all = append(all, leaseMutant{
 			mutant{id: "policy-" + m.rule, rules: []string{"policy"}, breaks: "the rule is removed", file: m.file, old: m.old, new: m.mutated},
-			byNamedTest("./dispatcher/scheduler", m.test),
+			byNamedTest("./leader/scheduler", m.test),
 		})
 	}
 	return all

@@ -28,7 +28,7 @@ type finder struct {
 
 // Packages with integration tests under fake time: whole clusters, Raft servers, and nodes.
 const (
-	clusters = "./cmd/weir/internal/bubble"
+	clusters = "./internal/testing/bubble"
 	replicas = "./raftnode"
 	nodes    = "./dispatcher"
 

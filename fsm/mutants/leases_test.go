@@ -28,7 +28,7 @@ type shown struct {
 
 const simulation = "TestSimulation"
 
-// The rules of the simulation checker in dispatcher/control.
+// The rules of the simulation checker in leader.
 const (
 	oneWriter    = "one writer per key"
 	overBefore   = "a lease is over before the work is given away"
@@ -44,7 +44,7 @@ const (
 )
 
 func bySimulation(rules ...string) shown {
-	return shown{pkg: "./dispatcher/control", test: simulation, rules: rules}
+	return shown{pkg: "./leader", test: simulation, rules: rules}
 }
 
 func byNamedTest(pkg, name string) shown { return shown{pkg: pkg, test: name} }
@@ -75,7 +75,7 @@ func deadlineMutants() []leaseMutant {
 			mutant: mutant{
 				id: "ack-before-commit", rules: []string{"ack-after-apply"},
 				breaks: "acks are sent when the tick is proposed",
-				file:   "dispatcher/control/tick.go",
+				file:   "leader/tick.go",
 				old:    "verdicts, err := r.cfg.Proposer.ProposeTick(",
 				new: "r.release(r.tracker.Release(batch, r.term, nil, now), r.recent().Meta().Index, now)\n\tverdicts, err := " +
 					"r.cfg.Proposer.ProposeTick(",
@@ -86,7 +86,7 @@ func deadlineMutants() []leaseMutant {
 			mutant: mutant{
 				id: "ack-of-a-rejected-incarnation", rules: []string{"rejected-tick"},
 				breaks: "a tick releases acks for incarnations that it rejected",
-				file:   "dispatcher/control/tick.go",
+				file:   "leader/tick.go",
 				old:    "out = append(out, uint64(inc))",
 				new:    "_ = inc",
 			},
@@ -176,7 +176,7 @@ func expiryMutants() []leaseMutant {
 			mutant: mutant{
 				id: "wait-from-a-setting", rules: []string{"recorded-lease"},
 				breaks: "the leader waits for its configured lease instead of the recorded one",
-				file:   "dispatcher/control/expiry.go",
+				file:   "leader/expiry.go",
 				old:    "LastTick: n.LastTick, Lease: leaseOf(n),",
 				new:    "LastTick: n.LastTick, Lease: time.Second,",
 			},
@@ -216,7 +216,7 @@ func expiryMutants() []leaseMutant {
 			mutant: mutant{
 				id: "silent-owner-kept", rules: []string{"unconfirmed-stop"},
 				breaks: "a node that never confirms a stop is not fenced",
-				file:   "dispatcher/scheduler/repair.go",
+				file:   "leader/scheduler/repair.go",
 				old:    "if !waits || row.Phase == fsm.Absent",
 				new:    "if waits || row.Phase == fsm.Absent",
 			},
@@ -237,7 +237,7 @@ func expiryMutants() []leaseMutant {
 
 // orderMutants revive an ended placement.
 func orderMutants() []leaseMutant {
-	const file = "internal/core/noderuntime/placement/table.go"
+	const file = "internal/node/noderuntime/placement/table.go"
 	return []leaseMutant{
 		{
 			mutant: mutant{

@@ -7,7 +7,7 @@ func renewalMutants() []leaseMutant {
 			mutant: mutant{
 				id: "quorum-not-awaited", rules: []string{"ack-after-quorum"},
 				breaks: "heartbeats are acknowledged although the quorum check has failed",
-				file:   "dispatcher/control/renewal.go",
+				file:   "leader/renewal.go",
 				old:    "r.cfg.Confirm(ctx, r.term); err != nil {",
 				new:    "r.cfg.Confirm(ctx, r.term); false {",
 			},
@@ -17,7 +17,7 @@ func renewalMutants() []leaseMutant {
 			mutant: mutant{
 				id: "capture-after-quorum", rules: []string{"ack-after-quorum"},
 				breaks: "a quorum check covers heartbeats that arrived after it began",
-				file:   "dispatcher/control/renewal.go",
+				file:   "leader/renewal.go",
 				old:    "r.tracker.Release(batch, ",
 				new:    "r.tracker.Release(r.tracker.CaptureEnrolled(), ",
 			},
@@ -37,7 +37,7 @@ func renewalMutants() []leaseMutant {
 			mutant: mutant{
 				id: "fenced-renewed", rules: []string{"rejected-tick"},
 				breaks: "a quorum check renews an incarnation that has been fenced",
-				file:   "dispatcher/control/renewal.go",
+				file:   "leader/renewal.go",
 				old:    "return known && n.Status == fsm.NodeStatusLive",
 				new:    "return known && !ended(n.Status)",
 			},
@@ -57,7 +57,7 @@ func renewalMutants() []leaseMutant {
 			mutant: mutant{
 				id: "enrolled-below-level-4", rules: []string{"enrollment"},
 				breaks: "a leader renews outside the log although its successor will not allow for that",
-				file:   "dispatcher/control/renewal.go",
+				file:   "leader/renewal.go",
 				old:    "view.Meta().Level >= fsm.Level4",
 				new:    "view.Meta().Level >= fsm.Level1",
 			},

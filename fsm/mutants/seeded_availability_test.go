@@ -17,7 +17,7 @@ func availabilityBugs() []seededBug {
 		{
 			mutant: mutant{
 				id: "poison-never-isolated", breaks: "a shard that kills its workers is never isolated",
-				file: "internal/core/policy/crashpolicy/strikes.go",
+				file: "leader/policy/crashpolicy/strikes.go",
 				old:  "return s.isolations > 0",
 				new:  "return false",
 			},

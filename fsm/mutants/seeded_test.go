@@ -177,7 +177,7 @@ func serverBugs() []seededBug {
 		{
 			mutant: mutant{
 				id: "refusal-told-as-success", breaks: "a handler checks a proposal's error but not its verdict",
-				file: "api/internal/host/propose.go",
+				file: "internal/rpc/host/propose.go",
 				old:  "return v, h.Rejection(v)",
 				new:  "return v, nil",
 			},
@@ -187,7 +187,7 @@ func serverBugs() []seededBug {
 		{
 			mutant: mutant{
 				id: "answered-before-it-commits", breaks: "a request gets its predicted verdict before it is committed",
-				file: "api/internal/host/propose.go",
+				file: "internal/rpc/host/propose.go",
 				old:  "verdicts, err := h.Replica.Propose(ctx, proposals...)",
 				new: "if view, _, ok := h.Replica.Local(); ok && len(proposals) == 1 {\n\t\tif v := h.DryRun(view, proposals[0]); v.OK() {\n" +
 					"\t\t\tgo func() { _, _ = h.Replica.Propose(context.WithoutCancel(ctx), proposals...) }()\n\t\t\treturn " +
@@ -264,7 +264,7 @@ func nodeBugs() []seededBug {
 		{
 			mutant: mutant{
 				id: "stopped-while-it-writes", breaks: "a node reports a dispatcher as stopped on receiving the stop order",
-				file: "internal/core/noderuntime/orders.go",
+				file: "internal/node/noderuntime/orders.go",
 				old:  "return inc.active[pair]",
 				new:  "inc.table.End(pair, FinalReport{}.placementReport(pair, true))\n\t\t\treturn inc.active[pair]",
 			},
@@ -320,7 +320,7 @@ func nodeBugs() []seededBug {
 		{
 			mutant: mutant{
 				id: "fastest-counts", breaks: "a node reports its maximum position instead of its minimum",
-				file: "internal/core/noderuntime/progress.go",
+				file: "internal/node/noderuntime/progress.go",
 				old:  "if first || at.Less(set.Minimum) {",
 				new:  "if first || set.Minimum.Less(at) {",
 			},
@@ -340,7 +340,7 @@ func nodeBugs() []seededBug {
 		{
 			mutant: mutant{
 				id: "range-free-too-early", breaks: "a node starts a range again while the sink of the last owner has not returned",
-				file: "internal/core/noderuntime/ranges.go",
+				file: "internal/node/noderuntime/ranges.go",
 				old:  "if near >= 0 && near < len(list) && list[near].span.Overlaps(span) {",
 				new:  "if near >= 0 && near < len(list) && list[near].pair == p {",
 			},
@@ -350,7 +350,7 @@ func nodeBugs() []seededBug {
 		{
 			mutant: mutant{
 				id: "goodbye-while-it-writes", breaks: "a node says goodbye before its sinks have returned",
-				file: "internal/core/noderuntime/node.go",
+				file: "internal/node/noderuntime/node.go",
 				old:  "if left > 0 {\n\t\treturn n.await(fmt",
 				new:  "if left < 0 {\n\t\treturn n.await(fmt",
 			},
@@ -418,7 +418,7 @@ func processBugs() []seededBug {
 		{
 			mutant: mutant{
 				id: "ended-and-started-again", breaks: "a duplicate start order revives an ended placement",
-				file: "internal/core/noderuntime/placement/table.go",
+				file: "internal/node/noderuntime/placement/table.go",
 				old:  "if _, known := t.pairs[p]; known {",
 				new:  "if e := t.pairs[p]; e != nil && !e.ended {",
 			},

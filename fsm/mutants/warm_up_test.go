@@ -52,23 +52,23 @@ func failedWarmUpMutants() (all []leaseMutant) {
 		"if op.Warm {", "if op.Warming {", byNamedTest("./fsm", "TestAWarmMoveWaitsForItsHandover"))
 	add("absent-split-hangs", "the split of an absent shard waits for a stop", "fsm/reshard.go",
 		"rows[0].Phase == Absent {", "rows[0].Phase == Starting {", byNamedTest("./fsm", "TestAShardThatDoesNotRunCanBeSplitFromLevel6"))
-	add("resize-no-backoff", "a failed step is repeated at once", "dispatcher/scheduler/resize.go",
+	add("resize-no-backoff", "a failed step is repeated at once", "leader/scheduler/resize.go",
 		"warmup.RetryAtMS(&failure)", "min(0, warmup.RetryAtMS(&failure))", byNamedTest("./shards", "TestAResizeThatCannotWarmUpBacksOffAndKeepsTheOldShards"))
-	add("worker-no-backoff", "a worker that cannot load is trusted", "dispatcher/scheduler/trust.go",
+	add("worker-no-backoff", "a worker that cannot load is trusted", "leader/scheduler/trust.go",
 		"return failsToLoad", "return trusted", byNamedTest("./shards", "TestAWorkerThatCannotWarmUpInterruptsNothing"))
-	add("shard-no-backoff", "a failed move is repeated at once", "dispatcher/scheduler/warm_up.go",
+	add("shard-no-backoff", "a failed move is repeated at once", "leader/scheduler/warm_up.go",
 		"return p.nowMS < dueMS", "return p.nowMS < min(0, dueMS)", byNamedTest("./shards", "TestAShardThatCannotWarmUpIsRetriedWhileItsOwnerLeaves"))
-	add("no-last-resort", "a worker that shuts down waits for a backoff", "dispatcher/scheduler/warm_up.go",
+	add("no-last-resort", "a worker that shuts down waits for a backoff", "leader/scheduler/warm_up.go",
 		"return from.leaving &&", "return !from.leaving &&", byNamedTest("./shards", "TestAShardThatCannotWarmUpIsRetriedWhileItsOwnerLeaves"))
-	add("after-the-probe", "the warm-ups of a deploy wait for the probe", "dispatcher/scheduler/warm_up.go",
+	add("after-the-probe", "the warm-ups of a deploy wait for the probe", "leader/scheduler/warm_up.go",
 		"&& to.warms &&", "&& !to.warms &&", byNamedTest("./shards", "TestADeployNeedsOneWarmUpAndStillProbes"))
-	add("no-probe", "all warm shards are handed to an unproven worker", "dispatcher/scheduler/warm_up.go",
+	add("no-probe", "all warm shards are handed to an unproven worker", "leader/scheduler/warm_up.go",
 		"&& !to.proven &&", "&& to.proven &&", byNamedTest("./shards", "TestADeployNeedsOneWarmUpAndStillProbes"))
-	add("no-redirect", "warm shards keep waiting for a worker that has failed its probe", "dispatcher/scheduler/warm_up.go",
+	add("no-redirect", "warm shards keep waiting for a worker that has failed its probe", "leader/scheduler/warm_up.go",
 		"distrusted && !p.isLastResort", "distrusted && p.isLastResort", byNamedTest("./shards", "TestAFailedProbeRedirectsTheWarmShards"))
-	add("any-resize-undoes", "any resize merges broken shards with working ones", "dispatcher/scheduler/undo_resize.go",
+	add("any-resize-undoes", "any resize merges broken shards with working ones", "leader/scheduler/undo_resize.go",
 		"k.Count == p.group.Resizing.Count", "k.Count > 0", byNamedTest("./shards", "TestAResizeCanBeUndoneWhileItsShardsFail"))
-	add("undo-waits-for-start", "a shard that never starts blocks the resize back", "dispatcher/scheduler/undo_resize.go",
+	add("undo-waits-for-start", "a shard that never starts blocks the resize back", "leader/scheduler/undo_resize.go",
 		"|| p.neverStarts(row)", "", byNamedTest("./shards", "TestAResizeCanBeUndoneWhileItsShardsFail"))
 	return all
 }

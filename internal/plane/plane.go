@@ -16,13 +16,13 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/server"
-	"github.com/weir-project/weir/dispatcher/control"
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/identity"
 	"github.com/weir-project/weir/internal/base/identity/grpctls"
 	"github.com/weir-project/weir/internal/base/version"
+	"github.com/weir-project/weir/leader"
 	"github.com/weir-project/weir/raftnode"
 )
 
@@ -55,7 +55,7 @@ type Config struct {
 // Plane is one control-plane server: the replica, the leader's control loop and the API.
 type Plane struct {
 	Node    *raftnode.Node
-	Leader  *control.Leader
+	Leader  *leader.Leader
 	API     *server.Server
 	log     hclog.Logger
 	timing  fence.Timing
@@ -70,7 +70,7 @@ func New(cfg Config) (*Plane, error) {
 	p := &Plane{log: cfg.Logger, timing: cfg.Timing, timers: cfg.Timers, failed: make(chan error, 1), stopped: make(chan struct{})}
 	appends := fence.NewAppends()
 	replica := &replica{admissions: admissionLogger{cfg.Logger.Named("admission")}}
-	leader, err := control.New(control.Config{
+	leader, err := leader.New(leader.Config{
 		Proposer: replica, Viewer: replica, Appends: appends, Clock: cfg.Clock, Timers: cfg.Timers, Timing: cfg.Timing,
 		Checker:       taskChecker{p},
 		Confirm:       func(ctx context.Context, term uint64) error { return p.Node.Confirm(ctx, term) },
@@ -134,7 +134,7 @@ func (p *Plane) InContact() bool {
 // lead runs the control loop for one leader term.
 func (p *Plane) lead(ctx context.Context, term uint64) {
 	err := p.Leader.Run(ctx, term)
-	if stuck, ok := errors.AsType[*control.StuckError](err); ok {
+	if stuck, ok := errors.AsType[*leader.StuckError](err); ok {
 		p.log.Error("a leader loop is stuck", "term", term, "loop", stuck.Loop, "for", stuck.For, "goroutines", goroutineStacks())
 		go p.exitIfStillStuck(stuck)
 	}
@@ -196,7 +196,7 @@ func (p *Plane) Run(ctx context.Context) error {
 }
 
 // timeLeft returns a function that reports the time until this leader can expire an incarnation.
-func timeLeft(leader *control.Leader) func(fsm.Incarnation) (time.Duration, bool) {
+func timeLeft(leader *leader.Leader) func(fsm.Incarnation) (time.Duration, bool) {
 	return func(inc fsm.Incarnation) (time.Duration, bool) {
 		l, ok := leader.Lease(inc)
 		return l.ExpiresIn, ok

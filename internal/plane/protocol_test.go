@@ -15,10 +15,10 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/dispatcher/control"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/testing/cluster"
+	"github.com/weir-project/weir/leader"
 )
 
 // A worker written from docs/reference/protocol.md can register, hold its lease, run dispatchers and deregister.
@@ -166,8 +166,8 @@ func TestProtocolPageMatchesTheProtoFiles(t *testing.T) {
 		}
 	}
 	for _, reason := range []string{
-		control.CloseNotLeader, control.CloseStaleIncarnation, control.CloseStaleServer, control.CloseWrongCluster,
-		control.CloseGenerationTooOld, control.CloseServerStopping, control.CloseReplaced, control.CloseProtocol,
+		leader.CloseNotLeader, leader.CloseStaleIncarnation, leader.CloseStaleServer, leader.CloseWrongCluster,
+		leader.CloseGenerationTooOld, leader.CloseServerStopping, leader.CloseReplaced, leader.CloseProtocol,
 	} {
 		require.Contains(t, page, "`"+reason+"`")
 	}

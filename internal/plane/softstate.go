@@ -4,17 +4,17 @@ import (
 	"context"
 
 	"github.com/weir-project/weir/api/server"
-	"github.com/weir-project/weir/dispatcher/control"
-	"github.com/weir-project/weir/dispatcher/scheduler"
+	"github.com/weir-project/weir/dispatcher/changefeed/health"
+	"github.com/weir-project/weir/dispatcher/changefeed/inspection"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/core/liveness"
-	"github.com/weir-project/weir/internal/replication/health"
-	"github.com/weir-project/weir/internal/replication/inspection"
+	"github.com/weir-project/weir/internal/base/liveness"
+	"github.com/weir-project/weir/leader"
+	"github.com/weir-project/weir/leader/scheduler"
 )
 
 // softState exposes the leader's unreplicated state to the API.
-type softState struct{ leader *control.Leader }
+type softState struct{ leader *leader.Leader }
 
 // Progress implements server.SoftState.
 func (s softState) Progress(id fsm.DispatcherID) (session.Progress, bool) {

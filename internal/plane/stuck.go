@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weir-project/weir/dispatcher/control"
+	"github.com/weir-project/weir/leader"
 	"github.com/weir-project/weir/raftnode"
 )
 
@@ -14,7 +14,7 @@ const stuckExitAfter = 30 * time.Second
 
 // exitIfStillStuck makes the server exit unless the loop returns. Go cannot stop a goroutine, and this one may hold a lock or
 // spin, so only a restart makes the server fit to lead again.
-func (p *Plane) exitIfStillStuck(stuck *control.StuckError) {
+func (p *Plane) exitIfStillStuck(stuck *leader.StuckError) {
 	timer := p.timers.NewTimer(stuckExitAfter)
 	defer timer.Stop()
 	select {

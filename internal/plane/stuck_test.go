@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/dispatcher/control"
 	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/leader"
 	"github.com/weir-project/weir/raftnode"
 )
 
@@ -18,10 +18,10 @@ func TestServerExitsOnlyIfItsLoopStaysStuck(t *testing.T) {
 		p := &Plane{log: hclog.NewNullLogger(), timers: clock.SystemTimers{}, failed: make(chan error, 1)}
 		ended := make(chan struct{})
 		time.AfterFunc(stuckExitAfter-time.Second, func() { close(ended) })
-		p.exitIfStillStuck(&control.StuckError{Loop: "expiry", Ended: ended})
+		p.exitIfStillStuck(&leader.StuckError{Loop: "expiry", Ended: ended})
 		require.Empty(t, p.failed)
 
-		p.exitIfStillStuck(&control.StuckError{Loop: "expiry"})
+		p.exitIfStillStuck(&leader.StuckError{Loop: "expiry"})
 		var fault *raftnode.FaultError
 		require.ErrorAs(t, <-p.failed, &fault)
 		require.Equal(t, 76, fault.ExitCode(), "systemd restarts it")

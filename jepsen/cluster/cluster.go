@@ -14,8 +14,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/weir-project/weir/jepsen/internal/network"
 	"github.com/weir-project/weir/jepsen/internal/pki"
-	"github.com/weir-project/weir/jepsen/network"
 )
 
 // Config describes a cluster.

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weir-project/weir/internal/testing/testenv"
-	"github.com/weir-project/weir/jepsen/hosts"
+	"github.com/weir-project/weir/jepsen/internal/hosts"
 )
 
 // TestMain runs the tests in private namespaces, so that no mount leaks.

@@ -28,10 +28,10 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/dispatcher/control"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/testing/memlog"
+	"github.com/weir-project/weir/leader"
 	"github.com/weir-project/weir/shards"
 )
 
@@ -47,7 +47,7 @@ type Cluster struct {
 	log      *memlog.Log
 	listener *bufconn.Listener
 	network  link // of all workers and routers
-	leader   *control.Leader
+	leader   *leader.Leader
 	api      *client.Client
 	workers  map[fsm.NodeName]*Worker
 }

@@ -9,12 +9,12 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/weir-project/weir/api/server"
-	"github.com/weir-project/weir/dispatcher/control"
-	"github.com/weir-project/weir/dispatcher/scheduler"
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/testing/memlog/backend"
+	"github.com/weir-project/weir/leader"
+	"github.com/weir-project/weir/leader/scheduler"
 )
 
 // The cluster has one server, which leads for one term.
@@ -34,7 +34,7 @@ func (c testClock) Now() clock.Reading { return clock.Reading{}.Add(clock.Wall()
 func wallMS() int64 { return clock.Wall().UnixMilli() }
 
 // softState passes the leader's unreplicated state to the API server.
-type softState struct{ *control.Leader }
+type softState struct{ *leader.Leader }
 
 func (s softState) Lease(inc fsm.Incarnation) (server.LeaseState, bool) {
 	l, ok := s.Leader.Lease(inc)
@@ -55,7 +55,7 @@ func (c *Cluster) serve() {
 	limits.BalanceMoves = 0
 	// The leader derives its own timeouts from this lease. No other server could take over if a busy machine made it step down.
 	timing := fence.DefaultTiming().WithLease(fence.MaxLease)
-	leader, err := control.New(control.Config{
+	leader, err := leader.New(leader.Config{
 		Proposer: c.log, Viewer: c.log, Changed: c.log.Changed, Appends: c.log.Appends(),
 		Clock: c.clock, Timers: clock.SystemTimers{}, Timing: timing, Limits: limits,
 		WallMS: wallMS, Logger: hclog.NewNullLogger(),

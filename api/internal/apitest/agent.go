@@ -6,12 +6,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/weir-project/weir/api/internal/nodewire"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/changefeed/taskreason"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/replication/taskreason"
+	"github.com/weir-project/weir/internal/rpc/nodewire"
 )
 
 // Agent plays a node's part in the task protocol: it polls the leader, runs each task, and reports the result.

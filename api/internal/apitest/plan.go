@@ -1,8 +1,8 @@
 package apitest
 
 import (
-	"github.com/weir-project/weir/dispatcher/scheduler"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/leader/scheduler"
 )
 
 // schedulerInput returns what a leader without load reports would schedule from, and whether this server is the leader.

@@ -11,9 +11,9 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/internal/base/advice"
 	"github.com/weir-project/weir/internal/base/redact"
+	"github.com/weir-project/weir/internal/rpc/apierror"
 )
 
 // Limits of a whole message. A value is a string, a nested message or an element of a list.

@@ -6,7 +6,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/weir-project/weir/api/internal/apierror"
+	"github.com/weir-project/weir/internal/rpc/apierror"
 )
 
 // maxFields is the number of fields that a message may declare.

@@ -16,8 +16,8 @@ import (
 	"google.golang.org/protobuf/protoadapt"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/rpc/outcome"
 )
 
 // Reason codes that occur only over HTTP.

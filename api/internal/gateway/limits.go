@@ -11,8 +11,8 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"github.com/weir-project/weir/api/internal/bounds"
-	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/internal/base/identity/grpctls"
+	"github.com/weir-project/weir/internal/rpc/outcome"
 )
 
 // Limits of one request. docs/reference/http.md lists all limits.

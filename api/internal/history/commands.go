@@ -9,7 +9,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
-	"github.com/weir-project/weir/internal/core/commandtext"
+	"github.com/weir-project/weir/internal/base/commandtext"
 )
 
 const (

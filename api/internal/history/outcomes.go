@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/api/internal/render"
-	"github.com/weir-project/weir/dispatcher/scheduler"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/leader/scheduler"
 )
 
 // outcomesOf returns the events of the placements, operators and barriers that have ended in a range of entries. The state

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/internal/rpc/apierror"
 )
 
 const (

@@ -14,11 +14,11 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/test/bufconn"
 
-	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/internal/quota"
 	"github.com/weir-project/weir/internal/base/identity"
 	"github.com/weir-project/weir/internal/base/identity/grpctls"
 	"github.com/weir-project/weir/internal/base/identity/identitytest"
+	"github.com/weir-project/weir/internal/rpc/apierror"
 	_ "github.com/weir-project/weir/internal/testing/oneprocessor"
 )
 

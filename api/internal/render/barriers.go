@@ -3,9 +3,9 @@ package render
 import (
 	"fmt"
 
-	"github.com/weir-project/weir/api/internal/nodewire"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/rpc/nodewire"
 )
 
 // Barrier renders an open or ended barrier.

@@ -3,10 +3,10 @@ package render
 import (
 	"fmt"
 
-	"github.com/weir-project/weir/api/internal/nodewire"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/core/labels"
+	"github.com/weir-project/weir/internal/base/labels"
+	"github.com/weir-project/weir/internal/rpc/nodewire"
 )
 
 // Changefeed renders a changefeed without its health.

@@ -1,9 +1,9 @@
 package render
 
 import (
-	"github.com/weir-project/weir/api/internal/nodewire"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/rpc/nodewire"
 )
 
 // Dispatcher renders a dispatcher without its progress.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/groups/grouphealth"
+	grouphealth "github.com/weir-project/weir/shards/health"
 )
 
 // Group renders a group without its counts and its health.

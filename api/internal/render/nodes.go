@@ -6,8 +6,8 @@ import (
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/labels"
 	"github.com/weir-project/weir/internal/base/shellword"
-	"github.com/weir-project/weir/internal/core/labels"
 )
 
 // Node renders a node without its lease and its schemes. Its drain assumes that every node can run every changefeed.

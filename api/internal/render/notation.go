@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/weir-project/weir/api/internal/nodewire"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/dispatcher/changefeed/keyformat"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/replication/keyformat"
+	"github.com/weir-project/weir/internal/rpc/nodewire"
 )
 
 // Notation prints a changefeed's keys as tuples and, if its source is PostgreSQL, its positions with their LSN.

@@ -3,10 +3,10 @@ package render
 import (
 	"strconv"
 
-	"github.com/weir-project/weir/api/internal/apierror"
-	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/rpc/apierror"
+	"github.com/weir-project/weir/internal/rpc/outcome"
 )
 
 // Verdict renders a verdict, with those of its items if the request was a batch.

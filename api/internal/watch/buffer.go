@@ -7,8 +7,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/internal/rpc/apierror"
 )
 
 // changeBatch holds the changes of one entry. It is immutable, and all watchers share its messages.

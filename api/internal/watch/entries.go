@@ -10,7 +10,7 @@ import (
 	"github.com/weir-project/weir/api/internal/scope"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/core/commandtext"
+	"github.com/weir-project/weir/internal/base/commandtext"
 )
 
 // These bound the description of one entry.

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/internal/rpc/apierror"
 )
 
 const (

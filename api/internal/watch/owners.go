@@ -7,12 +7,12 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/weir-project/weir/api/internal/apierror"
 	"github.com/weir-project/weir/api/internal/conns"
 	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/core/policy/crashpolicy"
+	"github.com/weir-project/weir/internal/rpc/apierror"
+	"github.com/weir-project/weir/leader/policy/crashpolicy"
 )
 
 // A router needs a group's current owners, and not every step that led to them. A watch of owners therefore uses neither the replay

@@ -22,8 +22,8 @@ import (
 	"iter"
 	"time"
 
-	"github.com/weir-project/weir/api/internal/host"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/rpc/host"
 )
 
 // Log reads the committed log. Its methods are documented at server.Log.

@@ -9,10 +9,10 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/internal/cast"
+	"github.com/weir-project/weir/dispatcher/internal/pgtype"
+	"github.com/weir-project/weir/dispatcher/internal/replica"
 	"github.com/weir-project/weir/dispatcher/schema"
-	"github.com/weir-project/weir/dispatcher/schema/cast"
-	"github.com/weir-project/weir/internal/replication/pgtype"
-	"github.com/weir-project/weir/internal/replication/replica"
 )
 
 // columns implements [replica.Columns]. Each method uses either one atomic statement or steps that are safe to retry.

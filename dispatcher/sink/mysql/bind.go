@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/internal/replication/replica"
+	"github.com/weir-project/weir/dispatcher/internal/replica"
 )
 
 // bind converts a column's value to a driver argument. Numbers and times are sent as text, which the server parses exactly.

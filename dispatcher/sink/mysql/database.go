@@ -6,8 +6,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/internal/replica"
 	"github.com/weir-project/weir/internal/base/advice"
-	"github.com/weir-project/weir/internal/replication/replica"
 )
 
 const (

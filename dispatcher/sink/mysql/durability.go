@@ -4,7 +4,7 @@ import (
 	"context"
 	"database/sql"
 
-	"github.com/weir-project/weir/internal/replication/preflight"
+	"github.com/weir-project/weir/dispatcher/internal/preflight"
 )
 
 // checkDurability warns of global settings with which the server can lose an acknowledged commit in a crash. That includes

@@ -12,8 +12,8 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/internal/replication/neterror"
-	"github.com/weir-project/weir/internal/replication/replica"
+	"github.com/weir-project/weir/dispatcher/internal/neterror"
+	"github.com/weir-project/weir/dispatcher/internal/replica"
 )
 
 // translateError adds a reason code and a remedy to a driver error. Other errors are returned unchanged.

@@ -6,8 +6,8 @@ import (
 	"fmt"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/internal/replica"
 	"github.com/weir-project/weir/fence/sqltoken"
-	"github.com/weir-project/weir/internal/replication/replica"
 )
 
 // largeValue is the size from which a value might exceed max_allowed_packet.

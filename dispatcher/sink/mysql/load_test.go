@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/internal/replication/sinktest"
+	"github.com/weir-project/weir/dispatcher/internal/sinktest"
 	"github.com/weir-project/weir/jepsen/database"
 )
 

@@ -9,7 +9,7 @@ import (
 	"fmt"
 
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/internal/replication/replica"
+	"github.com/weir-project/weir/dispatcher/internal/replica"
 )
 
 // ddlLock is the named server lock that serializes a changefeed's schema changes.

@@ -3,8 +3,8 @@ package mysql
 import (
 	"context"
 
+	"github.com/weir-project/weir/dispatcher/internal/replica"
 	"github.com/weir-project/weir/fence/sqltoken"
-	"github.com/weir-project/weir/internal/replication/replica"
 )
 
 // retryStatement runs DDL with the shortest lock timeout, and repeats it until it gets its metadata lock. While DDL waits

@@ -10,9 +10,9 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/internal/preflight"
+	"github.com/weir-project/weir/dispatcher/internal/replica"
 	"github.com/weir-project/weir/fence/sqltoken"
-	"github.com/weir-project/weir/internal/replication/preflight"
-	"github.com/weir-project/weir/internal/replication/replica"
 )
 
 // neededPrivileges let an account create, write and alter replicas, and see their triggers.

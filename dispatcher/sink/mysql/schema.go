@@ -1,6 +1,6 @@
 package mysql
 
-import "github.com/weir-project/weir/internal/replication/replica"
+import "github.com/weir-project/weir/dispatcher/internal/replica"
 
 const eventKey = `
 	cluster    VARCHAR(200) NOT NULL,

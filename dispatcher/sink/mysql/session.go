@@ -14,8 +14,8 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/weir-project/weir/dispatcher/internal/replica"
 	"github.com/weir-project/weir/fence/sqltoken"
-	"github.com/weir-project/weir/internal/replication/replica"
 )
 
 // server holds the state that the sessions of one database share.

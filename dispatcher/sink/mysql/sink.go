@@ -5,8 +5,8 @@ import (
 	"database/sql"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/internal/replica"
 	"github.com/weir-project/weir/fence/sqltoken"
-	"github.com/weir-project/weir/internal/replication/replica"
 )
 
 // LedgerTable is the log of accepted writes that ledger=true enables.

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/weir-project/weir/internal/replication/pgtype"
-	"github.com/weir-project/weir/internal/replication/replica"
+	"github.com/weir-project/weir/dispatcher/internal/pgtype"
+	"github.com/weir-project/weir/dispatcher/internal/replica"
 )
 
 // A string of limited length gets VARCHAR, which the user can index and sort cheaply. CHAR is never used, because it drops

@@ -3,8 +3,8 @@ package mysql
 import (
 	"context"
 
+	"github.com/weir-project/weir/dispatcher/internal/replica"
 	"github.com/weir-project/weir/fence/sqltoken"
-	"github.com/weir-project/weir/internal/replication/replica"
 )
 
 // InsertSelected implements [replica.Rows].

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/weir-project/weir/dispatcher/internal/replica"
 	"github.com/weir-project/weir/fence/sqltoken"
-	"github.com/weir-project/weir/internal/replication/replica"
 )
 
 // tables implements [replica.Tables].

@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/dispatcher/internal/sinktest"
 	"github.com/weir-project/weir/dispatcher/schema"
-	"github.com/weir-project/weir/internal/replication/sinktest"
 	"github.com/weir-project/weir/jepsen/database"
 )
 

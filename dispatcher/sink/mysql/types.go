@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/weir-project/weir/dispatcher/internal/pgtype"
 	"github.com/weir-project/weir/dispatcher/keycode"
-	"github.com/weir-project/weir/internal/replication/pgtype"
 )
 
 // kind is the storage class of a source type.

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/internal/sinktest"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/replication/sinktest"
 )
 
 // TestTypes checks the declared type and the stored value for each source type.

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/internal/replica"
 	"github.com/weir-project/weir/fence/sqltoken"
-	"github.com/weir-project/weir/internal/replication/replica"
 )
 
 // upsertByKey writes a group to a table with a second unique index. ON DUPLICATE KEY UPDATE cannot be used there, because it

@@ -8,8 +8,8 @@ import (
 
 	driver "github.com/go-sql-driver/mysql"
 
-	"github.com/weir-project/weir/dispatcher/address"
-	"github.com/weir-project/weir/internal/replication/replica"
+	"github.com/weir-project/weir/dispatcher/internal/replica"
+	"github.com/weir-project/weir/internal/base/address"
 )
 
 // Scheme is the URI scheme of this sink.

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weir-project/weir/dispatcher/internal/cast"
+	"github.com/weir-project/weir/dispatcher/internal/replica"
 	"github.com/weir-project/weir/dispatcher/schema"
-	"github.com/weir-project/weir/dispatcher/schema/cast"
-	"github.com/weir-project/weir/internal/replication/replica"
 )
 
 // columns implements [replica.Columns].

@@ -5,7 +5,7 @@ package postgres
 import (
 	"testing"
 
-	"github.com/weir-project/weir/internal/replication/sinktest"
+	"github.com/weir-project/weir/dispatcher/internal/sinktest"
 )
 
 func BenchmarkWrite(b *testing.B) { sinktest.Bench(b, newFixture(b)) }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/weir-project/weir/internal/replication/replica"
+	"github.com/weir-project/weir/dispatcher/internal/replica"
 )
 
 // findHolder is the next step for a lock whose holder is unknown.

@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/internal/replication/sinktest"
+	"github.com/weir-project/weir/dispatcher/internal/sinktest"
 )
 
 func TestABlockedCallNamesTheLockHolder(t *testing.T) {

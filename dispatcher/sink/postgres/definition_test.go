@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/weir-project/weir/internal/replication/replica"
+	"github.com/weir-project/weir/dispatcher/internal/replica"
 )
 
 func TestTypesAreComparedByWhatTheyStore(t *testing.T) {

@@ -6,9 +6,9 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/weir-project/weir/dispatcher/internal/pgtype"
+	"github.com/weir-project/weir/dispatcher/internal/replica"
 	"github.com/weir-project/weir/fence/sqltoken"
-	"github.com/weir-project/weir/internal/replication/pgtype"
-	"github.com/weir-project/weir/internal/replication/replica"
 )
 
 // enums implements [replica.Enums].

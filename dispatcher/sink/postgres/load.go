@@ -12,8 +12,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/internal/replication/copybinary"
-	"github.com/weir-project/weir/internal/replication/replica"
+	"github.com/weir-project/weir/dispatcher/internal/copybinary"
+	"github.com/weir-project/weir/dispatcher/internal/replica"
 )
 
 // Load implements [replica.Loader] with COPY.

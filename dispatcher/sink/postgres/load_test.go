@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/internal/replication/sinktest"
+	"github.com/weir-project/weir/dispatcher/internal/sinktest"
 )
 
 func page(rows ...dispatcher.Change) dispatcher.Batch {

@@ -10,9 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/internal/replica"
+	"github.com/weir-project/weir/dispatcher/internal/sinktest"
 	"github.com/weir-project/weir/dispatcher/schema"
-	"github.com/weir-project/weir/internal/replication/replica"
-	"github.com/weir-project/weir/internal/replication/sinktest"
 )
 
 // A sink that was loaded from pg_dump has the source's foreign keys and inheritance.

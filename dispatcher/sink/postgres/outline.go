@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/weir-project/weir/dispatcher/internal/replica"
 	"github.com/weir-project/weir/fence/sqltoken"
-	"github.com/weir-project/weir/internal/replication/replica"
 )
 
 // traitsOfTable is an expression for the [replica.Traits] of the relation c, as JSON. If the user has partitioned a replica, its

@@ -10,9 +10,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weir-project/weir/dispatcher/internal/replica"
 	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/fence/sqltoken"
-	"github.com/weir-project/weir/internal/replication/replica"
 )
 
 // partitions implements [replica.Partitions].

@@ -11,9 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/internal/replica"
+	"github.com/weir-project/weir/dispatcher/internal/sinktest"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/replication/replica"
-	"github.com/weir-project/weir/internal/replication/sinktest"
 )
 
 // countRoundTrips routes the fixture's sinks through a proxy. The result returns the fewest round trips of some calls, because

@@ -1,8 +1,8 @@
 package postgres
 
 import (
-	"github.com/weir-project/weir/internal/replication/libpq"
-	"github.com/weir-project/weir/internal/replication/verify"
+	"github.com/weir-project/weir/dispatcher/internal/libpq"
+	"github.com/weir-project/weir/dispatcher/internal/verify"
 )
 
 // Text implements [replica.TextSession].

@@ -1,6 +1,6 @@
 package postgres
 
-import "github.com/weir-project/weir/internal/replication/replica"
+import "github.com/weir-project/weir/dispatcher/internal/replica"
 
 // metadataTables returns the statements that create the metadata tables.
 func metadataTables() []string {

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/changefeed/slotname"
 	"github.com/weir-project/weir/fence/sqltoken"
-	"github.com/weir-project/weir/internal/replication/slotname"
 )
 
 // A changefeed that wrote to its own source would overwrite the application's rows with older ones, or empty its tables for

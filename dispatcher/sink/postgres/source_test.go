@@ -10,11 +10,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/changefeed/slotname"
+	"github.com/weir-project/weir/dispatcher/internal/replica"
+	"github.com/weir-project/weir/dispatcher/internal/sinktest"
 	source "github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/replication/replica"
-	"github.com/weir-project/weir/internal/replication/sinktest"
-	"github.com/weir-project/weir/internal/replication/slotname"
 	"github.com/weir-project/weir/jepsen/database"
 )
 

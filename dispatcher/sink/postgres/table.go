@@ -8,10 +8,10 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/weir-project/weir/dispatcher/internal/pgkey"
+	"github.com/weir-project/weir/dispatcher/internal/pgtype"
+	"github.com/weir-project/weir/dispatcher/internal/replica"
 	"github.com/weir-project/weir/fence/sqltoken"
-	"github.com/weir-project/weir/internal/replication/pgkey"
-	"github.com/weir-project/weir/internal/replication/pgtype"
-	"github.com/weir-project/weir/internal/replication/replica"
 )
 
 // tables implements [replica.Tables].

@@ -6,9 +6,9 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/weir-project/weir/dispatcher/address"
-	"github.com/weir-project/weir/internal/replication/libpq"
-	"github.com/weir-project/weir/internal/replication/replica"
+	"github.com/weir-project/weir/dispatcher/internal/libpq"
+	"github.com/weir-project/weir/dispatcher/internal/replica"
+	"github.com/weir-project/weir/internal/base/address"
 )
 
 // Scheme is the URI scheme of this sink.

@@ -5,11 +5,11 @@ import (
 	"slices"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/internal/cast"
+	"github.com/weir-project/weir/dispatcher/internal/pgtype"
+	"github.com/weir-project/weir/dispatcher/internal/replica"
 	"github.com/weir-project/weir/dispatcher/keycode"
 	"github.com/weir-project/weir/dispatcher/schema"
-	"github.com/weir-project/weir/dispatcher/schema/cast"
-	"github.com/weir-project/weir/internal/replication/pgtype"
-	"github.com/weir-project/weir/internal/replication/replica"
 )
 
 // columns implements [replica.Columns].

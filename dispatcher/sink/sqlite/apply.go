@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/internal/replica"
 	"github.com/weir-project/weir/fence/sqltoken"
-	"github.com/weir-project/weir/internal/replication/replica"
 )
 
 // rows implements [replica.Rows]. Its statements say OR ABORT, because a constraint that the user has declared with ON CONFLICT

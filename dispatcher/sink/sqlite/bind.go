@@ -6,8 +6,8 @@ import (
 	"strconv"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/internal/replica"
 	"github.com/weir-project/weir/dispatcher/keycode"
-	"github.com/weir-project/weir/internal/replication/replica"
 )
 
 // notANumber is the stored form of NaN, which SQLite would otherwise turn into NULL.

@@ -9,7 +9,7 @@ import (
 	codes "modernc.org/sqlite/lib"
 
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/internal/replication/replica"
+	"github.com/weir-project/weir/dispatcher/internal/replica"
 )
 
 // Reason codes of this sink, used in [Error] and [dispatcher.StopError].

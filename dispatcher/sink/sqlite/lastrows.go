@@ -12,8 +12,8 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/internal/replica"
 	"github.com/weir-project/weir/fence/sqltoken"
-	"github.com/weir-project/weir/internal/replication/replica"
 )
 
 // SQLite has no TRUNCATE, and DELETE leaves no trace in its catalog. A trigger could leave one, but earlier releases refuse to write a table

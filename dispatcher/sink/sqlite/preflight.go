@@ -8,10 +8,10 @@ import (
 	"path/filepath"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/internal/preflight"
+	"github.com/weir-project/weir/dispatcher/internal/replica"
 	"github.com/weir-project/weir/fence/sqltoken"
 	"github.com/weir-project/weir/internal/base/shellword"
-	"github.com/weir-project/weir/internal/replication/preflight"
-	"github.com/weir-project/weir/internal/replication/replica"
 )
 
 // Preflight returns every problem that would keep a writer from using the file or one of the added tables. added has each

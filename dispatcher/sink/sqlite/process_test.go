@@ -15,8 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/internal/sinktest"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/replication/sinktest"
 )
 
 // SQLite cannot abort another process's transaction. The successor's claim fails at the busy timeout or its deadline, and

@@ -3,8 +3,8 @@ package sqlite
 import (
 	"context"
 
+	"github.com/weir-project/weir/dispatcher/internal/verify"
 	"github.com/weir-project/weir/fence/sqltoken"
-	"github.com/weir-project/weir/internal/replication/verify"
 )
 
 // ReadBack calls use with read access to the file, for a comparison with the source. It changes no replica, and fails if this

@@ -6,8 +6,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/internal/replication/replica"
-	"github.com/weir-project/weir/internal/replication/sinktest"
+	"github.com/weir-project/weir/dispatcher/internal/replica"
+	"github.com/weir-project/weir/dispatcher/internal/sinktest"
 )
 
 // retype gives column v of a table that the user has created another storage class, for which the table is rebuilt.

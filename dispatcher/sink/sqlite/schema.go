@@ -1,6 +1,6 @@
 package sqlite
 
-import "github.com/weir-project/weir/internal/replication/replica"
+import "github.com/weir-project/weir/dispatcher/internal/replica"
 
 // LedgerTable is the log of accepted writes, in commit order, that ledger=true enables.
 const LedgerTable = replica.LedgerTable

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/internal/replica"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fence/sqltoken"
-	"github.com/weir-project/weir/internal/replication/replica"
 )
 
 // DefaultBusyTimeout is how long a write waits for other processes by default.

@@ -7,8 +7,8 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/weir-project/weir/dispatcher/internal/replica"
 	"github.com/weir-project/weir/fence/sqltoken"
-	"github.com/weir-project/weir/internal/replication/replica"
 )
 
 // A table's traits are the text of its columns in sqlite_schema, which ALTER TABLE edits, and its rowid there. A new row gets the highest

@@ -13,8 +13,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/internal/sinktest"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/replication/sinktest"
 )
 
 // Values read back from the file must equal the source's, bit for bit.

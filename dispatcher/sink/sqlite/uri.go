@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weir-project/weir/internal/replication/replica"
+	"github.com/weir-project/weir/dispatcher/internal/replica"
 )
 
 // Scheme is the URI scheme of this sink.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/weir-project/weir/dispatcher/internal/catalog"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/replication/catalog"
 )
 
 // The event triggers say what happens to the tables, but they can be switched off, and the WAL with their messages can be lost. A

@@ -10,10 +10,10 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/internal/changelog"
 	"github.com/weir-project/weir/dispatcher/keycode"
 	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/replication/changelog"
 )
 
 // This file is the initial copy for wal2json; pages.go is the one for pgoutput. A sink that is fed by wal2json records no

@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/internal/changelog"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/replication/changelog"
 )
 
 func TestACopiedRowAllocatesOnlyItsKey(t *testing.T) {

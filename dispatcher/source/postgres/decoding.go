@@ -10,9 +10,9 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"github.com/weir-project/weir/dispatcher/internal/neterror"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/internal/base/advice"
-	"github.com/weir-project/weir/internal/replication/neterror"
 )
 
 const (

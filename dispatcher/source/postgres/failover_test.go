@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/changefeed/inspection"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/replication/inspection"
 	"github.com/weir-project/weir/jepsen/database"
 )
 

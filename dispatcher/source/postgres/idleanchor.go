@@ -8,8 +8,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/weir-project/weir/dispatcher/changefeed/inspection"
 	"github.com/weir-project/weir/fence/clock"
-	"github.com/weir-project/weir/internal/replication/inspection"
 )
 
 // pg_upgrade rejects a logical slot that has any transaction left to decode. An anchor normally has some: the trigger's

@@ -10,10 +10,10 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/changefeed/inspection"
+	"github.com/weir-project/weir/dispatcher/internal/preflight"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/shellword"
-	"github.com/weir-project/weir/internal/replication/inspection"
-	"github.com/weir-project/weir/internal/replication/preflight"
 )
 
 // Someone may drop or alter the anchor, the publication or the event triggers while a changefeed exists. Readers would

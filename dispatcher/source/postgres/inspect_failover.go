@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/internal/replication/inspection"
+	"github.com/weir-project/weir/dispatcher/changefeed/inspection"
 )
 
 // enableFailover turns the anchor into a failover slot, if an earlier release has created it or the changefeed has migrated to

@@ -10,8 +10,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/internal/replication/pgkey"
-	"github.com/weir-project/weir/internal/replication/pgtype"
+	"github.com/weir-project/weir/dispatcher/internal/pgkey"
+	"github.com/weir-project/weir/dispatcher/internal/pgtype"
 )
 
 // Logical decoding does not deliver DDL. The script in sql/ therefore installs event triggers, which write each schema

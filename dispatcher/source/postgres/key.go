@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/weir-project/weir/internal/replication/changelog"
+	"github.com/weir-project/weir/dispatcher/internal/changelog"
 )
 
 // A table's key is its primary key. A table without one can use the index of REPLICA IDENTITY USING INDEX instead, if package

@@ -6,8 +6,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/weir-project/weir/dispatcher/internal/changelog"
 	"github.com/weir-project/weir/dispatcher/keycode"
-	"github.com/weir-project/weir/internal/replication/changelog"
 )
 
 // Agents read all text as UTF-8. Some encodings have two codes for one character, as EUC_JP has for the Roman numerals, and the conversion

@@ -10,7 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/weir-project/weir/internal/replication/pgkey"
+	"github.com/weir-project/weir/dispatcher/internal/pgkey"
 )
 
 // Paging through a table and looking up rows both compare primary keys in SQL, and must do so in the order of the key's

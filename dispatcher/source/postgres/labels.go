@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/internal/replication/pgtype"
+	"github.com/weir-project/weir/dispatcher/internal/pgtype"
 )
 
 var _ dispatcher.EnumReader = (*trackedReader)(nil)

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/weir-project/weir/dispatcher/internal/changelog"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/replication/changelog"
 )
 
 const (

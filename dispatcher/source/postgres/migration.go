@@ -9,11 +9,11 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/changefeed/tablepattern"
+	"github.com/weir-project/weir/dispatcher/internal/changelog"
 	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
-	"github.com/weir-project/weir/internal/replication/changelog"
-	"github.com/weir-project/weir/internal/replication/tablepattern"
 )
 
 // A migration is one source transaction that changes tables. It may have many statements, with rows in between, but it

@@ -9,11 +9,11 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/internal/changelog"
+	"github.com/weir-project/weir/dispatcher/internal/copybinary"
+	"github.com/weir-project/weir/dispatcher/internal/copytext"
 	"github.com/weir-project/weir/dispatcher/keycode"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/replication/changelog"
-	"github.com/weir-project/weir/internal/replication/copybinary"
-	"github.com/weir-project/weir/internal/replication/copytext"
 )
 
 // A page collects its rows either as changes, or as the text that a PostgreSQL sink would make of those changes for COPY (see

@@ -11,8 +11,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"github.com/weir-project/weir/dispatcher/internal/libpq"
 	"github.com/weir-project/weir/fence/clock"
-	"github.com/weir-project/weir/internal/replication/libpq"
 )
 
 // An agent may start thousands of dispatchers at once, and each of them queries the source. To protect the source, a

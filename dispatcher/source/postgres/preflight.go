@@ -8,8 +8,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/internal/replication/libpq"
-	"github.com/weir-project/weir/internal/replication/preflight"
+	"github.com/weir-project/weir/dispatcher/internal/libpq"
+	"github.com/weir-project/weir/dispatcher/internal/preflight"
 )
 
 // Needs is what a changefeed needs from its source.

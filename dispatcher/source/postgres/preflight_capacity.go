@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/weir-project/weir/internal/replication/slotname"
+	"github.com/weir-project/weir/dispatcher/changefeed/slotname"
 )
 
 // pg_basebackup uses one WAL sender for the files, and another with a temporary slot for the WAL.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/internal/replication/preflight"
+	"github.com/weir-project/weir/dispatcher/internal/preflight"
 )
 
 // tablePrivileges is what the source's user may do with a table.

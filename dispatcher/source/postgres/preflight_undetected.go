@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/internal/replication/preflight"
+	"github.com/weir-project/weir/dispatcher/internal/preflight"
 )
 
 // riskyColumnsQuery lists the tables that have, also within arrays and domains, a value that names a catalog object, or an enum.

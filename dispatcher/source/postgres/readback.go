@@ -8,11 +8,11 @@ import (
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/weir-project/weir/dispatcher/internal/changelog"
+	"github.com/weir-project/weir/dispatcher/internal/libpq"
+	"github.com/weir-project/weir/dispatcher/internal/verify"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/replication/changelog"
-	"github.com/weir-project/weir/internal/replication/libpq"
-	"github.com/weir-project/weir/internal/replication/verify"
 )
 
 // ReadBack calls use with read access to the source database, for a comparison with its sink. The comparison's sessions

@@ -12,11 +12,11 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/internal/changelog"
+	"github.com/weir-project/weir/dispatcher/internal/libpq"
+	"github.com/weir-project/weir/dispatcher/internal/neterror"
 	"github.com/weir-project/weir/internal/base/advice"
 	"github.com/weir-project/weir/internal/base/shellword"
-	"github.com/weir-project/weir/internal/replication/changelog"
-	"github.com/weir-project/weir/internal/replication/libpq"
-	"github.com/weir-project/weir/internal/replication/neterror"
 )
 
 // Reason codes of this source, used in [dispatcher.StopError].

@@ -14,7 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/internal/replication/libpq"
+	"github.com/weir-project/weir/dispatcher/internal/libpq"
 )
 
 // settings returns the parameters of every session. They ensure that copied and streamed values are formatted identically, and

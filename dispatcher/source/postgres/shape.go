@@ -12,9 +12,9 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/internal/changelog"
 	"github.com/weir-project/weir/dispatcher/keycode"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/replication/changelog"
 )
 
 // The sizes of a [dispatcher.Column] without its text, and of a [dispatcher.Change] with its key.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weir-project/weir/internal/replication/libpq"
+	"github.com/weir-project/weir/dispatcher/internal/libpq"
 )
 
 // A sharing group is the pgoutput changefeeds of a Source that connect to one database with the same user and connection

@@ -11,9 +11,9 @@ import (
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/weir-project/weir/dispatcher/changefeed/slotname"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/replication/slotname"
 )
 
 // A changefeed's dispatchers run on several agents, each at its own position, and a new placement may have to start

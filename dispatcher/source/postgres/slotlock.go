@@ -10,7 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/weir-project/weir/internal/replication/slotname"
+	"github.com/weir-project/weir/dispatcher/changefeed/slotname"
 )
 
 // An agent that was told to drop a slot may pause, and act much later. By then a changefeed of the same name may have been

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/weir-project/weir/dispatcher/internal/catalog"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/replication/catalog"
 )
 
 // Each transaction that respells a type (see respell.go) gets a version from the first reconciliation that sees it. A table that uses

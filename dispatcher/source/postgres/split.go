@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/internal/replication/changelog"
+	"github.com/weir-project/weir/dispatcher/internal/changelog"
 )
 
 // sampleRows is the approximate number of rows sampled for a split.

@@ -13,12 +13,12 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/internal/changelog"
+	"github.com/weir-project/weir/dispatcher/internal/pgkey"
+	"github.com/weir-project/weir/dispatcher/internal/pgtype"
 	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
-	"github.com/weir-project/weir/internal/replication/changelog"
-	"github.com/weir-project/weir/internal/replication/pgkey"
-	"github.com/weir-project/weir/internal/replication/pgtype"
 )
 
 var (

@@ -13,9 +13,9 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/dispatcher/changefeed/inspection"
 	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/replication/inspection"
 	"github.com/weir-project/weir/jepsen/database"
 )
 

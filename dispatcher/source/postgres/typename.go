@@ -9,10 +9,10 @@ import (
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/weir-project/weir/dispatcher/internal/changelog"
+	"github.com/weir-project/weir/dispatcher/internal/pgtype"
 	"github.com/weir-project/weir/dispatcher/keycode"
 	"github.com/weir-project/weir/internal/base/advice"
-	"github.com/weir-project/weir/internal/replication/changelog"
-	"github.com/weir-project/weir/internal/replication/pgtype"
 )
 
 // firstUserOID is the lowest oid of an object that initdb did not create.

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"slices"
 
-	"github.com/weir-project/weir/internal/replication/catalog"
+	"github.com/weir-project/weir/dispatcher/internal/catalog"
 )
 
 // A schema change that bypasses the event triggers leaves two kinds of evidence in the catalog.

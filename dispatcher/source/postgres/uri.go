@@ -12,8 +12,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/dispatcher/address"
-	"github.com/weir-project/weir/internal/replication/libpq"
+	"github.com/weir-project/weir/dispatcher/internal/libpq"
+	"github.com/weir-project/weir/internal/base/address"
 )
 
 // Scheme is the URI scheme of this source.

@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/internal/replication/changelog"
+	"github.com/weir-project/weir/dispatcher/internal/changelog"
 )
 
 // wal2jsonMessage begins the line of a logical decoding message. It is also all that remains of an oversized one.

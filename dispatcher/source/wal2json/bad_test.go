@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/internal/replication/changelog"
+	"github.com/weir-project/weir/dispatcher/internal/changelog"
 )
 
 // Transactions before the bad line are delivered, the error gives its location, and nothing after it is delivered.

@@ -12,7 +12,7 @@ import (
 
 	lru "github.com/hashicorp/golang-lru/v2"
 
-	"github.com/weir-project/weir/internal/replication/changelog"
+	"github.com/weir-project/weir/dispatcher/internal/changelog"
 )
 
 const (

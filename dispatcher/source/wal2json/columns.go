@@ -3,9 +3,9 @@ package wal2json
 import (
 	"errors"
 
+	"github.com/weir-project/weir/dispatcher/internal/changelog"
 	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/replication/changelog"
 )
 
 // maxRenames bounds the chain of renames that columnsBefore follows.

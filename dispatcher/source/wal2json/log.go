@@ -13,8 +13,8 @@ import (
 	"os"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/internal/changelog"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/replication/changelog"
 )
 
 // errIncomplete means that the file ends inside a line or a transaction.

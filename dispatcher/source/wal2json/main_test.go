@@ -20,7 +20,7 @@ import (
 	_ "github.com/weir-project/weir/internal/testing/oneprocessor"
 )
 
-const shopLog = "../../../cmd/weir/demo/shop.wal2json.ndjson.gz"
+const shopLog = "../../../cmd/weir/internal/demo/shop.wal2json.ndjson.gz"
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 

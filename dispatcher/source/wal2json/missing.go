@@ -6,8 +6,8 @@ import (
 	"math"
 	"sync"
 
+	"github.com/weir-project/weir/dispatcher/internal/changelog"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/replication/changelog"
 )
 
 // A misspelled table name would look like an idle table forever, so readers report a table that is missing. A change log

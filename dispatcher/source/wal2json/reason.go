@@ -1,6 +1,6 @@
 package wal2json
 
-import "github.com/weir-project/weir/internal/replication/changelog"
+import "github.com/weir-project/weir/dispatcher/internal/changelog"
 
 // Reason codes of this source, used in [dispatcher.StopError].
 const (

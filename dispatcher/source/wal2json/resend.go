@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"hash/crc32"
 
-	"github.com/weir-project/weir/internal/replication/changelog"
+	"github.com/weir-project/weir/dispatcher/internal/changelog"
 )
 
 // resendFilter drops the lines that the server sends again after pg_recvlogical has reconnected. The server restarts at its

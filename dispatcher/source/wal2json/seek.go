@@ -4,8 +4,8 @@ import (
 	"errors"
 	"io"
 
+	"github.com/weir-project/weir/dispatcher/internal/changelog"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/replication/changelog"
 )
 
 // seekWindow is the size at which seek ends its binary search.

@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/internal/changelog"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/replication/changelog"
 )
 
 // MaxSplit is the maximum number of spans that SplitKeys supports.

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/dispatcher/address"
+	"github.com/weir-project/weir/internal/base/address"
 )
 
 // Scheme is the URI scheme of this source.

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weir-project/weir/dispatcher/address"
+	"github.com/weir-project/weir/internal/base/address"
 )
 
 // Placeholder stands for what was removed.

@@ -1,6 +1,6 @@
 // Package testflag defines the flags that tests share, so that each has the same name and meaning in every package:
 //
-//	go test ./dispatcher/control -run TestSimulation -seed 20001 -runs 500
+//	go test ./leader -run TestSimulation -seed 20001 -runs 500
 //
 // Importing the package registers the flags, so only tests may import it.
 package testflag

@@ -15,8 +15,8 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"github.com/weir-project/weir/jepsen/hosts"
-	"github.com/weir-project/weir/jepsen/run"
+	"github.com/weir-project/weir/jepsen/internal/hosts"
+	"github.com/weir-project/weir/jepsen/internal/run"
 )
 
 // flags are common to all runs.

@@ -17,9 +17,9 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/jepsen/internal/release"
-	"github.com/weir-project/weir/jepsen/report"
-	"github.com/weir-project/weir/jepsen/run"
-	"github.com/weir-project/weir/jepsen/soak"
+	"github.com/weir-project/weir/jepsen/internal/report"
+	"github.com/weir-project/weir/jepsen/internal/run"
+	"github.com/weir-project/weir/jepsen/internal/soak"
 )
 
 type reportCommand struct {

@@ -17,7 +17,7 @@ import (
 
 	"github.com/weir-project/weir/internal/base/shellword"
 	"github.com/weir-project/weir/jepsen/database"
-	"github.com/weir-project/weir/jepsen/link"
+	"github.com/weir-project/weir/jepsen/internal/link"
 )
 
 // service is the part of a compose service that the test honours.

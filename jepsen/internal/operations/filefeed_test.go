@@ -9,10 +9,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/jepsen/changelog"
-	"github.com/weir-project/weir/jepsen/checker"
-	"github.com/weir-project/weir/jepsen/evidence"
-	"github.com/weir-project/weir/jepsen/workload"
+	"github.com/weir-project/weir/jepsen/internal/changelog"
+	"github.com/weir-project/weir/jepsen/internal/checker"
+	"github.com/weir-project/weir/jepsen/internal/evidence"
+	"github.com/weir-project/weir/jepsen/internal/workload"
 )
 
 // createFileFeed replicates a log of [changelog.MainTables] into NAME.db, with a request that every release accepts.

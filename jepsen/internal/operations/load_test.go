@@ -19,7 +19,7 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/jepsen/changelog"
+	"github.com/weir-project/weir/jepsen/internal/changelog"
 )
 
 const (

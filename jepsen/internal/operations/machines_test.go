@@ -34,7 +34,7 @@ type site struct {
 
 func newSite(t *testing.T) *site {
 	s := &site{t: t, ran: map[block]bool{}}
-	for _, dir := range []string{"examples/three-machines", "deploy/systemd", "deploy/config", "deploy/packages/scripts", "cmd/weir/demo"} {
+	for _, dir := range []string{"examples/three-machines", "deploy/systemd", "deploy/config", "deploy/packages/scripts", "cmd/weir/internal/demo"} {
 		require.NoError(t, os.CopyFS(workPath("workstation", dir), os.DirFS(filepath.Join(repository, dir))))
 	}
 	require.NoError(t, os.CopyFS(workPath("bin"), os.DirFS("testdata/bin")))

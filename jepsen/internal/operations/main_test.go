@@ -18,7 +18,7 @@ import (
 
 	"github.com/weir-project/weir/internal/testing/process"
 	"github.com/weir-project/weir/internal/testing/testenv"
-	"github.com/weir-project/weir/jepsen/hosts"
+	"github.com/weir-project/weir/jepsen/internal/hosts"
 	"github.com/weir-project/weir/jepsen/internal/release"
 	"github.com/weir-project/weir/jepsen/internal/upgrade/shardworker"
 )

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/jepsen/database"
-	"github.com/weir-project/weir/jepsen/link"
+	"github.com/weir-project/weir/jepsen/internal/link"
 )
 
 // postgres is a server for sources and sinks.

@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const shop = repository + "/cmd/weir/demo/shop"
+const shop = repository + "/cmd/weir/internal/demo/shop"
 
 // startShopFeed replicates the shop log up to its first schema change. finish appends the rest to the source.
 func (c *testCluster) startShopFeed(sink string) (finish func()) {

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/jepsen/database"
-	"github.com/weir-project/weir/jepsen/network"
+	"github.com/weir-project/weir/jepsen/internal/network"
 )
 
 // Pair is a primary and, from Follow until Switch, its standby. It is not safe for concurrent use.

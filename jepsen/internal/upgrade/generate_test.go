@@ -22,8 +22,8 @@ import (
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/internal/testing/process"
-	"github.com/weir-project/weir/jepsen/changelog"
 	"github.com/weir-project/weir/jepsen/database"
+	"github.com/weir-project/weir/jepsen/internal/changelog"
 	"github.com/weir-project/weir/jepsen/internal/release"
 	"github.com/weir-project/weir/jepsen/internal/upgrade/shardworker"
 )

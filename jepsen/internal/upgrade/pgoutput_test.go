@@ -23,9 +23,9 @@ import (
 	"github.com/weir-project/weir/internal/testing/process"
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/database"
+	"github.com/weir-project/weir/jepsen/internal/link"
 	"github.com/weir-project/weir/jepsen/internal/release"
 	"github.com/weir-project/weir/jepsen/internal/upgrade/shardworker"
-	"github.com/weir-project/weir/jepsen/link"
 )
 
 const (

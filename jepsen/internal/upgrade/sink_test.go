@@ -13,11 +13,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/jepsen/changelog"
-	"github.com/weir-project/weir/jepsen/checker"
 	"github.com/weir-project/weir/jepsen/database"
-	"github.com/weir-project/weir/jepsen/evidence"
-	"github.com/weir-project/weir/jepsen/link"
+	"github.com/weir-project/weir/jepsen/internal/changelog"
+	"github.com/weir-project/weir/jepsen/internal/checker"
+	"github.com/weir-project/weir/jepsen/internal/evidence"
+	"github.com/weir-project/weir/jepsen/internal/link"
 )
 
 // sink is the destination of the changefeed of the same name.

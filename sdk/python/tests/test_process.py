@@ -181,7 +181,7 @@ def test_witnesses_do_not_poll_in_step():
 
 
 def test_evidence_of_both_languages(tmp_path):
-    for case in json.loads((Path(__file__).parents[3] / "internal/core/exitproof/testdata/traces.json").read_text()):
+    for case in json.loads((Path(__file__).parents[3] / "internal/node/exitproof/testdata/traces.json").read_text()):
         for name, text in {"crash": case["crash"], "id-hung": case["hung"], "id-17": '{"shard": "a"}'}.items():
             (tmp_path / name).write_text(text)
         assert read_evidence(tmp_path / "scope.id") == (case["shard"], case["cause"]), case["name"]

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/weir-project/weir/internal/core/noderuntime"
+	"github.com/weir-project/weir/internal/node/noderuntime"
 )
 
 // census counts a worker's handlers, including those that outlast their incarnation.

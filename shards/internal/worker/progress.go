@@ -8,7 +8,7 @@ import (
 
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/internal/base/advice"
-	"github.com/weir-project/weir/internal/core/noderuntime"
+	"github.com/weir-project/weir/internal/node/noderuntime"
 )
 
 // minRetryStall is the shortest time for which a handler without a progress deadline is doubted; see beginProgress.

@@ -13,8 +13,8 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
-	"github.com/weir-project/weir/internal/core/noderuntime"
-	"github.com/weir-project/weir/internal/groups/failsafe"
+	"github.com/weir-project/weir/internal/node/failsafe"
+	"github.com/weir-project/weir/internal/node/noderuntime"
 )
 
 // runner calls the handler of one placement, and turns its result into the final report.

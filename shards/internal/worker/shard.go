@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/core/noderuntime"
-	"github.com/weir-project/weir/internal/groups/failsafe"
+	"github.com/weir-project/weir/internal/node/failsafe"
+	"github.com/weir-project/weir/internal/node/noderuntime"
 )
 
 // Shard is the ownership of one shard under one token. Its methods are safe for concurrent use.

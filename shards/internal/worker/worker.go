@@ -11,7 +11,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/core/noderuntime"
+	"github.com/weir-project/weir/internal/node/noderuntime"
 )
 
 // Worker holds what the shards of one worker share, across its incarnations. Its exported fields must not change once the

@@ -12,10 +12,10 @@ import (
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
+	"github.com/weir-project/weir/dispatcher/changefeed/feeduri"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/position"
 	"github.com/weir-project/weir/internal/base/shellword"
-	"github.com/weir-project/weir/internal/core/position"
-	"github.com/weir-project/weir/internal/replication/feeduri"
 )
 
 type changefeedGroup struct {

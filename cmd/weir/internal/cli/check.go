@@ -8,10 +8,10 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
+	"github.com/weir-project/weir/dispatcher/agent/tasks"
+	"github.com/weir-project/weir/dispatcher/changefeed/taskreason"
 	"github.com/weir-project/weir/internal/base/advice"
 	"github.com/weir-project/weir/internal/base/errorcodes"
-	"github.com/weir-project/weir/internal/replication/taskreason"
-	"github.com/weir-project/weir/internal/replication/tasks"
 )
 
 type changefeedCheck struct {

@@ -5,7 +5,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/weir-project/weir/cmd/weir/internal/conformance"
+	"github.com/weir-project/weir/shards/conformance"
 )
 
 type conformanceCmd struct {

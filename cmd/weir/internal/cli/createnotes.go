@@ -11,12 +11,12 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
+	"github.com/weir-project/weir/dispatcher/changefeed/tablepattern"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/position"
 	"github.com/weir-project/weir/internal/base/shellword"
-	"github.com/weir-project/weir/internal/core/position"
-	"github.com/weir-project/weir/internal/replication/tablepattern"
 )
 
 const (

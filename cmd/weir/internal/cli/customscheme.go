@@ -8,13 +8,13 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/dispatcher/address"
+	"github.com/weir-project/weir/dispatcher/agent/tasks"
+	"github.com/weir-project/weir/dispatcher/changefeed/feeduri"
+	"github.com/weir-project/weir/dispatcher/changefeed/tablepattern"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/dispatcher/source/wal2json"
-	"github.com/weir-project/weir/internal/replication/feeduri"
-	"github.com/weir-project/weir/internal/replication/tablepattern"
-	"github.com/weir-project/weir/internal/replication/tasks"
+	"github.com/weir-project/weir/internal/base/address"
 )
 
 // A program that embeds a node can bring its own source and sink. The CLI accepts their schemes only while a live node advertises

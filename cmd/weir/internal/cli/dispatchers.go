@@ -9,7 +9,7 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
-	"github.com/weir-project/weir/internal/replication/tasks"
+	"github.com/weir-project/weir/dispatcher/agent/tasks"
 )
 
 type dispatcherGroup struct {

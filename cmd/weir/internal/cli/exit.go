@@ -9,10 +9,10 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/changefeed/taskreason"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
 	"github.com/weir-project/weir/internal/base/identity"
-	"github.com/weir-project/weir/internal/replication/taskreason"
 	"github.com/weir-project/weir/raftnode"
 )
 

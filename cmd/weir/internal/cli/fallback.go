@@ -9,12 +9,12 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/dispatcher/address"
+	"github.com/weir-project/weir/dispatcher/agent/tasks"
+	"github.com/weir-project/weir/dispatcher/changefeed/slotname"
+	"github.com/weir-project/weir/dispatcher/changefeed/taskreason"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/address"
 	"github.com/weir-project/weir/internal/base/advice"
-	"github.com/weir-project/weir/internal/replication/slotname"
-	"github.com/weir-project/weir/internal/replication/taskreason"
-	"github.com/weir-project/weir/internal/replication/tasks"
 )
 
 // Agents normally do all work at sources and sinks. If the cluster has no agent that runs tasks, or is below feature level

@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/weir-project/weir/api/client"
-	"github.com/weir-project/weir/cmd/weir/internal/chart"
 	"github.com/weir-project/weir/cmd/weir/internal/terminal"
+	"github.com/weir-project/weir/deploy/helm/hooks"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/internal/base/identity"
 )
@@ -25,19 +25,19 @@ type kubernetesGroup struct {
 	Restore    kubernetesRestore  `cmd:"" hidden:"" help:"Restore a backup if the chart has chosen this server for that."`
 }
 
-func (x *call) release() (*chart.Release, error) {
-	spec, err := chart.ParseSpec(x.env.Getenv("WEIR_CHART"))
+func (x *call) release() (*hooks.Release, error) {
+	spec, err := hooks.ParseSpec(x.env.Getenv("WEIR_CHART"))
 	if err != nil {
 		return nil, err
 	}
 	return x.releaseOf(spec)
 }
 
-func (x *call) releaseOf(spec chart.Spec) (*chart.Release, error) {
-	api, err := chart.InCluster(x.env.Getenv("KUBERNETES_SERVICE_HOST"), x.env.Getenv("KUBERNETES_SERVICE_PORT"))
-	return &chart.Release{
+func (x *call) releaseOf(spec hooks.Spec) (*hooks.Release, error) {
+	api, err := hooks.InCluster(x.env.Getenv("KUBERNETES_SERVICE_HOST"), x.env.Getenv("KUBERNETES_SERVICE_PORT"))
+	return &hooks.Release{
 		Spec: spec, API: api, Log: hclog.New(&hclog.LoggerOptions{Name: "chart", Output: terminal.LogWriter(x.env.Stderr)}),
-		Connect: func(address string, files identity.Files) (chart.Cluster, error) {
+		Connect: func(address string, files identity.Files) (hooks.Cluster, error) {
 			return x.env.Connect(client.Config{Addresses: []string{address}, TLS: client.TLSFiles(files)})
 		},
 		VerifyBackup: func(path string) error {
@@ -54,7 +54,7 @@ type kubernetesHook struct {
 	ChartRevision string `help:"Identifies the installation or upgrade."`
 }
 
-func (c *kubernetesHook) run(x *call, hook func(*chart.Release, context.Context) error) error {
+func (c *kubernetesHook) run(x *call, hook func(*hooks.Release, context.Context) error) error {
 	r, err := x.release()
 	if err != nil {
 		return err
@@ -68,23 +68,23 @@ func (c *kubernetesHook) run(x *call, hook func(*chart.Release, context.Context)
 type kubernetesPrepare struct{ kubernetesHook }
 
 // Run is the hook.
-func (c *kubernetesPrepare) Run(x *call) error { return c.run(x, (*chart.Release).Prepare) }
+func (c *kubernetesPrepare) Run(x *call) error { return c.run(x, (*hooks.Release).Prepare) }
 
 type kubernetesFinish struct{ kubernetesHook }
 
 // Run is the hook.
 func (c *kubernetesFinish) Run(x *call) error {
-	if err := chart.CheckApplied(x.env.Getenv("WEIR_APPLIED_REVISION"), c.ChartRevision); err != nil {
+	if err := hooks.CheckApplied(x.env.Getenv("WEIR_APPLIED_REVISION"), c.ChartRevision); err != nil {
 		return err
 	}
-	return c.run(x, (*chart.Release).Finish)
+	return c.run(x, (*hooks.Release).Finish)
 }
 
 type kubernetesVerify struct{ kubernetesHook }
 
 // Run needs no access to Kubernetes, which passes the record's revision in a variable.
 func (c *kubernetesVerify) Run(x *call) error {
-	return chart.CheckPrepared(x.env.Getenv("WEIR_PREPARED_REVISION"), c.ChartRevision)
+	return hooks.CheckPrepared(x.env.Getenv("WEIR_PREPARED_REVISION"), c.ChartRevision)
 }
 
 type kubernetesRenew struct {
@@ -151,12 +151,12 @@ type kubernetesAdmit struct {
 
 // Run fails if the server must not start.
 func (c *kubernetesAdmit) Run(x *call) error {
-	start, err := chart.ReadStart(c.ID, c.Data, c.Record)
+	start, err := hooks.ReadStart(c.ID, c.Data, c.Record)
 	if err != nil {
 		return err
 	}
 	start.HasBackup = c.HasBackup
-	r, err := x.releaseOf(chart.Spec{Namespace: c.Namespace, Name: c.Release})
+	r, err := x.releaseOf(hooks.Spec{Namespace: c.Namespace, Name: c.Release})
 	if err != nil {
 		return err
 	}
@@ -171,11 +171,11 @@ type kubernetesRestore struct {
 
 // Run does nothing for a server that has data, because an init container runs again with each pod.
 func (c *kubernetesRestore) Run(x *call) error {
-	start, err := chart.ReadStart(c.ID, c.Data, c.Record)
+	start, err := hooks.ReadStart(c.ID, c.Data, c.Record)
 	if err != nil {
 		return err
 	}
-	if start.Record[chart.RestoringKey] != c.ID || start.HasData {
+	if start.Record[hooks.RestoringKey] != c.ID || start.HasData {
 		return x.printLine("nothing to restore")
 	}
 	return (&serverRestore{File: c.File}).restore(x, c.ID, c.Data)

@@ -13,8 +13,8 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/labels"
 	"github.com/weir-project/weir/internal/base/shellword"
-	"github.com/weir-project/weir/internal/core/labels"
 )
 
 // parseLabels reads the values of a flag that takes KEY=VALUE,... An empty value stands for no labels.

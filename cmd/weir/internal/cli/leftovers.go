@@ -7,11 +7,11 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/dispatcher/agent/tasks"
+	"github.com/weir-project/weir/dispatcher/changefeed/feeduri"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
 	"github.com/weir-project/weir/internal/base/shellword"
-	"github.com/weir-project/weir/internal/replication/feeduri"
-	"github.com/weir-project/weir/internal/replication/tasks"
 )
 
 func cleanCommand(changefeed, sink string) string {

@@ -17,10 +17,10 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/dispatcher/agent/tasks"
 	"github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/replication/tasks"
 	"github.com/weir-project/weir/jepsen/database"
 )
 

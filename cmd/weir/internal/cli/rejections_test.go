@@ -21,12 +21,12 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/cmd/weir/internal/serve"
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/identity"
 	"github.com/weir-project/weir/internal/base/identity/identitytest"
+	"github.com/weir-project/weir/internal/metrics"
 	"github.com/weir-project/weir/internal/testing/cluster"
 	"github.com/weir-project/weir/shards"
 )
@@ -36,7 +36,7 @@ func (c *sharedCluster) metrics() string {
 	page := httptest.NewRecorder()
 	for _, s := range c.Servers {
 		registry := prometheus.NewRegistry()
-		registry.MustRegister(serve.ServerMetrics(s.Plane(), fence.Timing{}))
+		registry.MustRegister(metrics.Server(s.Plane(), fence.Timing{}))
 		promhttp.HandlerFor(registry, promhttp.HandlerOpts{}).ServeHTTP(page, httptest.NewRequest(http.MethodGet, "/", nil))
 	}
 	return page.Body.String()

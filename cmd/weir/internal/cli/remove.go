@@ -9,9 +9,9 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/dispatcher/changefeed/health"
+	"github.com/weir-project/weir/dispatcher/changefeed/taskreason"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/replication/health"
-	"github.com/weir-project/weir/internal/replication/taskreason"
 )
 
 const cleanupPoll = 50 * time.Millisecond

@@ -17,7 +17,7 @@ import (
 	"github.com/weir-project/weir/cmd/weir/internal/serve"
 	"github.com/weir-project/weir/cmd/weir/internal/shardcommand"
 	"github.com/weir-project/weir/internal/base/advice"
-	"github.com/weir-project/weir/internal/core/shardkey"
+	"github.com/weir-project/weir/internal/base/shardkey"
 	"github.com/weir-project/weir/shards"
 )
 

@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/cmd/weir/internal/serve"
+	"github.com/weir-project/weir/dispatcher/agent/allowlist"
 	"github.com/weir-project/weir/internal/base/identity"
-	"github.com/weir-project/weir/internal/replication/allowlist"
 )
 
 const serverFile = "id: s1\ndata: /data\npeer: s1=127.0.0.1:1=127.0.0.1:2\nplaintext: true\n"

@@ -9,9 +9,9 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
+	"github.com/weir-project/weir/dispatcher/agent/tasks"
+	"github.com/weir-project/weir/dispatcher/changefeed/feeduri"
 	"github.com/weir-project/weir/dispatcher/source/postgres"
-	"github.com/weir-project/weir/internal/replication/feeduri"
-	"github.com/weir-project/weir/internal/replication/tasks"
 )
 
 type sourceGroup struct {

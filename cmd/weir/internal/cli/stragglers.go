@@ -10,7 +10,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/groups/grouphealth"
+	grouphealth "github.com/weir-project/weir/shards/health"
 )
 
 // heartbeatWait exceeds the silence after which a leader doubts a worker with the default lease.

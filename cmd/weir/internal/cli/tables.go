@@ -11,10 +11,10 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
+	"github.com/weir-project/weir/dispatcher/agent/tasks"
+	"github.com/weir-project/weir/dispatcher/changefeed/tablepattern"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/shellword"
-	"github.com/weir-project/weir/internal/replication/tablepattern"
-	"github.com/weir-project/weir/internal/replication/tasks"
 )
 
 type tableGroup struct {

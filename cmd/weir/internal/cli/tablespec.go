@@ -7,10 +7,10 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/dispatcher/changefeed/tablepattern"
 	"github.com/weir-project/weir/dispatcher/source/wal2json"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/core/position"
-	"github.com/weir-project/weir/internal/replication/tablepattern"
+	"github.com/weir-project/weir/internal/base/position"
 )
 
 // startNow is the --start value that skips the initial copy.

@@ -5,14 +5,14 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/api/client"
-	"github.com/weir-project/weir/dispatcher/address"
+	"github.com/weir-project/weir/dispatcher/changefeed/feeduri"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/dispatcher/sink/mysql"
 	pgsink "github.com/weir-project/weir/dispatcher/sink/postgres"
 	"github.com/weir-project/weir/dispatcher/sink/sqlite"
 	"github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/dispatcher/source/wal2json"
-	"github.com/weir-project/weir/internal/replication/feeduri"
+	"github.com/weir-project/weir/internal/base/address"
 )
 
 // sourceURI checks the syntax of a source, normalizes it, gives it a TLS mode, and makes the path of a file absolute.

@@ -13,10 +13,10 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
+	"github.com/weir-project/weir/dispatcher/changefeed/health"
+	"github.com/weir-project/weir/dispatcher/changefeed/taskreason"
 	"github.com/weir-project/weir/internal/base/advice"
 	"github.com/weir-project/weir/internal/base/shellword"
-	"github.com/weir-project/weir/internal/replication/health"
-	"github.com/weir-project/weir/internal/replication/taskreason"
 )
 
 // defaultCatchUp is how long changefeed wait waits without --for and --timeout.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
-	data "github.com/weir-project/weir/cmd/weir/demo"
+	data "github.com/weir-project/weir/cmd/weir/internal/demo"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/sink/sqlite"

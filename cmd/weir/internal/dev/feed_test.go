@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	data "github.com/weir-project/weir/cmd/weir/demo"
+	data "github.com/weir-project/weir/cmd/weir/internal/demo"
 	"github.com/weir-project/weir/dispatcher/source/wal2json"
 	"github.com/weir-project/weir/fsm"
 )

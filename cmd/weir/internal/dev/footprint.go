@@ -12,13 +12,13 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/agent/tasks"
+	"github.com/weir-project/weir/dispatcher/changefeed/feeduri"
+	"github.com/weir-project/weir/dispatcher/changefeed/slotname"
+	"github.com/weir-project/weir/dispatcher/changefeed/taskreason"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/shellword"
-	"github.com/weir-project/weir/internal/replication/feeduri"
-	"github.com/weir-project/weir/internal/replication/slotname"
-	"github.com/weir-project/weir/internal/replication/taskreason"
-	"github.com/weir-project/weir/internal/replication/tasks"
 )
 
 const (

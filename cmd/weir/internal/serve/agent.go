@@ -21,6 +21,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/identity"
 	"github.com/weir-project/weir/internal/base/identity/grpctls"
+	"github.com/weir-project/weir/internal/metrics"
 )
 
 // ExitWritePath is the exit code of an agent whose write path is still blocked after its gate closed. Exiting is the only
@@ -38,7 +39,7 @@ func Agent(ctx context.Context, cfg AgentConfig) error {
 		return err
 	}
 	logger := cfg.Log.Logger("agent")
-	store, metrics, stopServices, err := cfg.services(logger)
+	store, exported, stopServices, err := cfg.services(logger)
 	if err != nil {
 		return err
 	}
@@ -61,7 +62,7 @@ func Agent(ctx context.Context, cfg AgentConfig) error {
 		return fmt.Errorf("create client: %w", err)
 	}
 	defer api.Close()
-	cfg.enforceRevocations(metrics, api)
+	cfg.enforceRevocations(exported, api)
 	system, timers := clock.System(), clock.SystemTimers{}
 	connectors, err := newConnectors(system, timers, timing.TimeoutLease(), &cfg)
 	if err != nil {
@@ -90,7 +91,7 @@ func Agent(ctx context.Context, cfg AgentConfig) error {
 	if err != nil {
 		return errors.Join(err, closeLedger())
 	}
-	metrics.add(newCollector(nodeMetrics(), node.Status))
+	exported.add(metrics.Node(node.Status))
 	logger.Info("running", "node", cfg.Node, "servers", cfg.Servers, "data", cfg.DataDir)
 	if cfg.contact == nil { // otherwise the server of this process notifies
 		defer notifyReady(ctx, logger)()

@@ -6,13 +6,13 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/dispatcher/address"
 	"github.com/weir-project/weir/dispatcher/sink/mysql"
 	"github.com/weir-project/weir/dispatcher/sink/postgres"
 	"github.com/weir-project/weir/dispatcher/sink/sqlite"
 	upstream "github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/dispatcher/source/wal2json"
 	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/internal/base/address"
 )
 
 // pollPeriod is the polling interval for a followed change log.

@@ -1,8 +1,8 @@
 package serve
 
 import (
+	"github.com/weir-project/weir/api/console"
 	"github.com/weir-project/weir/api/server"
-	"github.com/weir-project/weir/cmd/weir/internal/console"
 )
 
 // listenHTTP binds the port of the HTTP API and the console, if one is configured. release closes it, in case the server

@@ -8,7 +8,7 @@ import (
 	"syscall"
 
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/internal/core/exitproof"
+	"github.com/weir-project/weir/internal/node/exitproof"
 )
 
 // lockDir creates dir if necessary and locks it until the process exits. It fails if another process holds the lock.

@@ -6,11 +6,10 @@ import (
 	"slices"
 
 	"github.com/hashicorp/go-hclog"
-	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/weir-project/weir/dispatcher/agent/allowlist"
 	"github.com/weir-project/weir/internal/base/advice"
 	"github.com/weir-project/weir/internal/base/identity"
-	"github.com/weir-project/weir/internal/replication/allowlist"
 )
 
 // security is a process's identity and, if it uses TLS, its credentials.
@@ -90,20 +89,4 @@ func (cfg *AgentConfig) authorizer(secure bool, log hclog.Logger) (func(uri stri
 		return nil, err
 	}
 	return list.Authorize, nil
-}
-
-func tlsMetrics() []family[identity.Status] {
-	return []family[identity.Status]{
-		gauge("weir_tls_certificate_expiry_timestamp_seconds", "Unix time at which the certificate in use, or a CA in its chain, expires.",
-			func(s identity.Status) float64 { return float64(s.Expiry.Unix()) }),
-		labeled(prometheus.GaugeValue, "weir_tls_peer_certificate_expiry_timestamp_seconds",
-			"Unix time of the earliest expiry among the certificates of a name that are connected, or among the CAs in their chains.",
-			[]string{"certificate"}, func(s identity.Status, emit func(float64, ...string)) {
-				for _, e := range s.Peers {
-					emit(float64(e.At.Unix()), e.Of.String())
-				}
-			}),
-		gauge("weir_tls_reload_failed", "1 while the certificate files are unusable and the previous ones stay in use.",
-			func(s identity.Status) float64 { return boolValue(s.ReloadFailed) }),
-	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
 	"github.com/weir-project/weir/internal/base/identity"
+	"github.com/weir-project/weir/internal/metrics"
 	"github.com/weir-project/weir/internal/plane"
 	"github.com/weir-project/weir/raftnode"
 )
@@ -45,7 +46,7 @@ func Server(ctx context.Context, cfg ServerConfig) error {
 		return err
 	}
 	defer sec.store.Close()
-	metrics, stopMetrics, err := startExporter(cfg.MetricsAddress, sec, cfg.Log)
+	exported, stopMetrics, err := startExporter(cfg.MetricsAddress, sec, cfg.Log)
 	if err != nil {
 		return err
 	}
@@ -72,7 +73,7 @@ func Server(ctx context.Context, cfg ServerConfig) error {
 	if err != nil {
 		return err
 	}
-	metrics.add(ServerMetrics(p, timing))
+	exported.add(metrics.Server(p, timing))
 	logger.Info("serving", "id", cfg.ID, "grpc", cfg.GRPCAddress, "raft", cfg.RaftAddress, "data", cfg.DataDir)
 	defer probes.follow(ctx, p.InContact)()
 	defer notifyReady(ctx, logger)()
@@ -80,7 +81,7 @@ func Server(ctx context.Context, cfg ServerConfig) error {
 		return p.Run(ctx)
 	}
 	agent := *cfg.Agent
-	agent.metrics, agent.store = metrics, sec.store
+	agent.metrics, agent.store = exported, sec.store
 	agent.contact = p.InContact
 	return runCombined(ctx, p.Run, func(ctx context.Context) error { return Agent(ctx, agent) })
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/core/exitproof"
+	"github.com/weir-project/weir/internal/node/exitproof"
 )
 
 // SuperviseConfig configures `weir agent --supervise`.

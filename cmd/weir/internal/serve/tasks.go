@@ -9,8 +9,8 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/agent/tasks"
 	"github.com/weir-project/weir/fence/clock"
-	"github.com/weir-project/weir/internal/replication/tasks"
 )
 
 // serveTasks runs the leader's tasks beside the node until stop is called.

@@ -9,7 +9,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/keycode"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/core/position"
+	"github.com/weir-project/weir/internal/base/position"
 )
 
 // Token formats an epoch, operator id or incarnation as GENERATION.SEQUENCE, or "" for zero.

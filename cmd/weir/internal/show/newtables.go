@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/internal/replication/feeduri"
+	"github.com/weir-project/weir/dispatcher/changefeed/feeduri"
 )
 
 // NewTables has the patterns of the tables that join a changefeed when they are created. Include is empty if none does.

@@ -4,7 +4,7 @@ import (
 	"math"
 
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/core/commandtext"
+	"github.com/weir-project/weir/internal/base/commandtext"
 )
 
 // Record is one log entry.

@@ -33,7 +33,7 @@ app.kubernetes.io/component: {{ last . }}
 {{- dict "all" $all | toJson }}
 {{- end }}
 
-{{/* The variable from which `weir kubernetes` reads the values; see cmd/weir/internal/chart. */}}
+{{/* The variable from which `weir kubernetes` reads the values; see deploy/helm/hooks. */}}
 {{- define "weir.spec" -}}
 {{- $spec := dict "namespace" .Release.Namespace "name" (include "weir.name" .) "servers" .Values.servers "agents" .Values.agents }}
 {{- $_ := set $spec "certificates" (include "weir.certificates" . | fromJson).all }}

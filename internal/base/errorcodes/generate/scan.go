@@ -14,10 +14,10 @@ import (
 //
 //nolint:gochecknoglobals // read-only tables
 var (
-	product    = regexp.MustCompile(`^(\.|api|cmd|dispatcher|fence|fsm|internal|raftnode|shards)(/|$)`)
+	product    = regexp.MustCompile(`^(\.|api|cmd|deploy|dispatcher|fence|fsm|internal|leader|raftnode|shards)(/|$)`)
 	notProduct = regexp.MustCompile(`/(weirv1|testdata|sinktest|simulate|scenario|errorcodes)$`)
 	// In these packages, a single upper-case word is an SQL keyword.
-	sqlPackage = regexp.MustCompile(`^(dispatcher/(schema|sink|source)|fence/sqltoken|internal/replication/(changelog|replica|verify)|shards/internal/sqlfence)/`)
+	sqlPackage = regexp.MustCompile(`^(dispatcher/(schema|sink|source|internal/(cast|changelog|replica|verify))|fence/sqltoken|shards/internal/sqlfence)/`)
 
 	// A literal is "CODE" or "CODE: message".
 	codeLiteral = regexp.MustCompile("^[\"`]([A-Z][A-Z0-9_]{3,})([\"`]$|: )")

@@ -1,4 +1,4 @@
-"""What a dying process leaves for its witness. The Go package internal/core/exitproof explains the patterns.
+"""What a dying process leaves for its witness. The Go package internal/node/exitproof explains the patterns.
 
 The cluster charges only a named shard with the crash, so in doubt no shard is named.
 """

@@ -1,7 +1,7 @@
 """Proves with file locks that a worker's process has exited, so that its shards move before its lease expires.
 
 The kernel releases a lock when the last descriptor of it is closed. A paused process keeps its lock, and so does a
-forked child. The files are those of the Go package internal/core/exitproof, so workers of both languages witness each
+forked child. The files are those of the Go package internal/node/exitproof, so workers of both languages witness each
 other:
 
     weir-UID/PROCESS/lock      locked for as long as the process or a forked child lives

@@ -1,0 +1,54 @@
+package health
+
+import (
+	"fmt"
+
+	"github.com/weir-project/weir/dispatcher/changefeed/inspection"
+	"github.com/weir-project/weir/fsm"
+)
+
+// ReasonDiffers means that a verification has found a table's replica to differ from its source.
+const ReasonDiffers = inspection.ReasonDiffers
+
+const (
+	reasonIncomplete = "VERIFICATION_INCOMPLETE"
+	// verificationOverdueMS is how long a scheduled verification may take, or wait for its changefeed to run.
+	verificationOverdueMS = 24 * 60 * 60 * 1000
+)
+
+// checkReplica adds a finding for a table that a verification has found to differ, until a later one finds it equal. It
+// also runs for a changefeed that is not running, so that pausing it does not reset the count that the alert watches.
+func (e *evaluation) checkReplica(table fsm.Table) {
+	if table.Difference.At == 0 || table.Dropping {
+		return
+	}
+	e.differing++
+	c := e.tableConcern(table, "differs between source and sink", "changefeed verify")
+	c.Index = table.Difference.At
+	c.Cause = "A verification has found rows that lag does not explain. Usually another client has written to the sink."
+	c.NextStep = "List the rows with the command below, and look at some of them. Then add --repair to rewrite them."
+	detail := fmt.Sprintf("table %s differs between source and sink; list the rows with: %s", c.Table, c.Command)
+	e.report(finding{severity: damaged, sinceMS: table.Difference.SinceMS, reason: ReasonDiffers, detail: detail}, c)
+}
+
+// checkSchedule warns if the scheduled verifications leave a part of the replica unchecked.
+func (e *evaluation) checkSchedule() {
+	v := e.feed.Verification
+	c := Concern{Reason: reasonIncomplete}
+	switch {
+	case v.EveryMS == 0:
+		return
+	case v.NotCompared > 0:
+		c.SinceMS = v.FinishedMS
+		c.Cause = fmt.Sprintf("Its last verification could not compare %d of its tables.", v.NotCompared)
+	case e.NowMS-v.DueMS() > verificationOverdueMS:
+		c.SinceMS = v.DueMS()
+		c.Cause = "Its scheduled verification is more than a day overdue."
+	default:
+		return
+	}
+	c.Summary = e.summary("is not fully verified")
+	c.NextStep = "Verify it with the command below, which gives the reason for each table that it cannot compare."
+	c.Command = e.command("changefeed verify")
+	e.list(c)
+}

@@ -1,0 +1,113 @@
+package metrics
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/weir-project/weir/internal/plane"
+	"github.com/weir-project/weir/leader"
+	grouphealth "github.com/weir-project/weir/shards/health"
+)
+
+// addGroups adds the health of each group to the leader's status. It removes the workers from the leases: the alerts on those are
+// meant for agents, and autoscaled workers would add a time series with every new name.
+func (s *serverStatus) addGroups(p *plane.Plane) {
+	s.rejections = map[[2]string]uint64{}
+	p.API.EachRejectionCount(func(group, reason string, count uint64) { s.rejections[[2]string{group, reason}] = count })
+	view, _, ok := p.Node.Local()
+	if !ok || !s.leading {
+		return
+	}
+	s.leases = slices.DeleteFunc(s.leases, func(l leader.LeaseInfo) bool {
+		n, _ := view.Node(l.Node)
+		return n.Group != ""
+	})
+	s.missingGroups = p.API.MissingGroups(view)
+	s.groups = map[string]grouphealth.Health{}
+	for group := range view.Groups() {
+		s.groups[group.Name] = p.API.GroupHealth(view, group)
+	}
+}
+
+func groupMetrics() []family[serverStatus] {
+	type health = grouphealth.Health
+	return []family[serverStatus]{
+		groupGauge("weir_group_shards", "Shards of the group.", func(h *health) int { return h.Shards }),
+		groupGauge("weir_group_running_shards", "Shards that are working: running on a worker that the leader hears.", func(h *health) int { return h.Running }),
+		groupGauge("weir_group_parked_shards", "Shards that are stopped until they are resumed.", func(h *health) int { return h.Parked }),
+		groupGauge("weir_group_failing_shards", "Shards that do not work because they keep failing or killing their workers.", func(h *health) int { return h.Failing }),
+		groupGauge("weir_group_unowned_shards", "Other shards without a working owner, apart from brief handovers.",
+			func(h *health) int { return h.Unowned }),
+		groupGauge("weir_group_stalled_shards", "Other shards whose owner reports a stall.", func(h *health) int { return h.Stalled }),
+		groupGauge("weir_group_workers", "Live workers of the group that the leader hears.", func(h *health) int { return h.Workers }),
+		groupLagGauge("weir_group_lag_seconds", "Highest lag of a shard, as the application measures it. Absent if no worker reports one.",
+			func(l *grouphealth.Lag) uint64 { return l.LagMS }),
+		groupLagGauge("weir_group_lag_limit_seconds", "Lag beyond which that shard is stalled.", func(l *grouphealth.Lag) uint64 { return l.LimitMS }),
+		labeled(prometheus.GaugeValue, "weir_group_health", "1 for the group's current health state, 0 for the others.",
+			[]string{"group", "health"}, emitGroupHealth),
+		labeled(prometheus.GaugeValue, "weir_group_concern", "Present for each concern of the group: 1 if it requires action, 0 for a warning.",
+			[]string{"group", "reason"}, emitGroupConcerns),
+		labeled(prometheus.GaugeValue, "weir_group_idle_workers", "Live workers without a shard: no_group, paused, draining, labels or standby.",
+			[]string{"group", "reason"}, emitIdleWorkers),
+		labeled(prometheus.CounterValue, "weir_group_rejections_total", "Attempts of workers that this server has rejected. Agents and unknown groups have no group.",
+			[]string{"group", "reason"}, emitRejections),
+	}
+}
+
+func groupGauge(name, help string, read func(*grouphealth.Health) int) family[serverStatus] {
+	return labeled(prometheus.GaugeValue, name, help, []string{"group"}, func(s serverStatus, emit func(float64, ...string)) {
+		for group, h := range s.groups {
+			emit(float64(read(&h)), group)
+		}
+	})
+}
+
+func groupLagGauge(name, help string, readMS func(*grouphealth.Lag) uint64) family[serverStatus] {
+	return labeled(prometheus.GaugeValue, name, help, []string{"group"}, func(s serverStatus, emit func(float64, ...string)) {
+		for group, h := range s.groups {
+			if h.Lag != nil {
+				emit(float64(readMS(h.Lag))/1000, group)
+			}
+		}
+	})
+}
+
+func emitGroupHealth(s serverStatus, emit func(float64, ...string)) {
+	for group, h := range s.groups {
+		for _, state := range grouphealth.States() {
+			emit(boolValue(state == h.State), group, string(state))
+		}
+	}
+}
+
+// groupsAndMissing includes the names that have workers but no group.
+func (s *serverStatus) groupsAndMissing() map[string]grouphealth.Health {
+	all := map[string]grouphealth.Health{}
+	maps.Copy(all, s.groups)
+	maps.Copy(all, s.missingGroups)
+	return all
+}
+
+func emitGroupConcerns(s serverStatus, emit func(float64, ...string)) {
+	for group, h := range s.groupsAndMissing() {
+		for _, f := range h.Findings {
+			emit(boolValue(f.NeedsAction), group, f.Reason)
+		}
+	}
+}
+
+func emitIdleWorkers(s serverStatus, emit func(float64, ...string)) {
+	for group, h := range s.groupsAndMissing() {
+		for reason, count := range h.Idle {
+			emit(float64(count), group, reason)
+		}
+	}
+}
+
+func emitRejections(s serverStatus, emit func(float64, ...string)) {
+	for labels, count := range s.rejections {
+		emit(float64(count), labels[:]...)
+	}
+}

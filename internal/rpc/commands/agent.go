@@ -1,0 +1,94 @@
+package commands
+
+import (
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/dispatcher/changefeed/feeduri"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/rpc/nodewire"
+)
+
+// NeedsAgent reports whether an agent takes part in deciding a request. That is so for three kinds of request:
+//
+//   - One that changes only a source or a sink, such as CopyTables.
+//   - One that is [Unresolved].
+//   - One that is complete, but that an agent should check, or whose tables it should publish. Such a request is still
+//     accepted if no agent is running, because clients of release 0.1.0 send it to clusters that have none.
+func NeedsAgent(view *fsm.View, req Request) bool {
+	switch req.(type) {
+	case *weirv1.InstallEventTriggerRequest, *weirv1.UninstallEventTriggerRequest, *weirv1.DropSlotRequest,
+		*weirv1.CopyTablesRequest, *weirv1.MigrateChangefeedRequest, *weirv1.CleanSinkRequest:
+		return true
+	case *weirv1.CreateChangefeedRequest, *weirv1.UpdateChangefeedRequest, *weirv1.AddTablesRequest:
+		return Unresolved(req) || needsCheck(view, req)
+	default:
+		return Unresolved(req)
+	}
+}
+
+// Unresolved reports whether a request uses a field that has no counterpart in a command, such as a number of spans in place
+// of split keys. Planning replaces those fields.
+func Unresolved(req proto.Message) bool {
+	switch r := req.(type) {
+	case TablesRequest:
+		create, _ := req.(*weirv1.CreateChangefeedRequest)
+		return r.GetValidation() != 0 || r.GetStartMode() != 0 || slices.ContainsFunc(r.GetTables(), needsKeys) ||
+			r.GetExistingRows() != 0 || len(r.GetExclude()) > 0 || create.GetNewTables() != 0
+	case *weirv1.UpdateChangefeedRequest:
+		return r.GetValidate() || r.GetSink() != ""
+	case *weirv1.ResumeChangefeedRequest:
+		return r.GetValidate() || r.GetRecopy()
+	case *weirv1.AdmitOperatorRequest:
+		return len(r.GetOperator().GetSplitAt()) > 0
+	default:
+		return false
+	}
+}
+
+// TablesRequest is a CreateChangefeedRequest or an AddTablesRequest.
+type TablesRequest interface {
+	GetTables() []*weirv1.TableSpec
+	GetValidation() weirv1.Validation
+	GetStart() *weirv1.Position
+	GetStartMode() weirv1.StartMode
+	GetExistingRows() weirv1.ExistingRows
+	GetExclude() []string
+}
+
+func needsKeys(t *weirv1.TableSpec) bool { return t.GetSplitCount() > 0 || len(t.GetSplitAt()) > 0 }
+
+// needsCheck reports whether an agent should look at the source and sink of a request that is not [Unresolved].
+func needsCheck(view *fsm.View, req Request) bool {
+	// The answer depends on the state, which may have changed since a request's first attempt. A retry has to take the same
+	// path as that attempt, because the two paths store different digests with the verdict.
+	if first, retry := view.Request(fsm.RequestID(req.GetHeader().GetRequestId())); retry {
+		return first.Body == ContentFingerprint(req)
+	}
+	if view.Meta().Level < fsm.Level3 {
+		return false
+	}
+	switch r := req.(type) {
+	case *weirv1.CreateChangefeedRequest:
+		return fsm.HasSlot(r.GetSource()) && feeduri.BuiltInSink(r.GetSink())
+	case *weirv1.UpdateChangefeedRequest:
+		feed, _ := view.Changefeed(r.GetName())
+		return feeduri.CanLoop(r.GetSource(), feed.Sink)
+	case *weirv1.AddTablesRequest:
+		// Only the source knows whether the changefeed reads pgoutput, which sends only published tables. A copy publishes its
+		// table itself.
+		feed, _ := view.Changefeed(r.GetChangefeed())
+		publishes := fsm.HasSlot(feed.Source) && feeduri.BuiltInSink(feed.Sink) && !StartsWithCopy(r.GetStart())
+		return publishes || feeduri.CanLoop(feed.Source, feed.Sink)
+	default:
+		return false
+	}
+}
+
+// StartsWithCopy reports whether a start position has the form TS/none, which requests an initial copy from a database.
+func StartsWithCopy(start *weirv1.Position) bool {
+	at, _ := nodewire.ToPosition(start)
+	return at.Stage == fsm.StageNone && at.TS > 0
+}

@@ -1,0 +1,43 @@
+package fault
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/weir-project/weir/jepsen/cluster"
+	"github.com/weir-project/weir/jepsen/disk"
+	"github.com/weir-project/weir/jepsen/internal/hosts"
+	"github.com/weir-project/weir/jepsen/internal/network"
+	"github.com/weir-project/weir/jepsen/internal/release"
+)
+
+// LocalEnvironment returns an Environment without processes, for finding out which kinds this machine supports.
+func LocalEnvironment() *Environment {
+	s := &Environment{Cluster: &cluster.Cluster{}, Level: membershipLevel, TLS: hosts.Isolated()}
+	if err := release.First.Check(context.Background()); err != nil {
+		s.NoRelease = err.Error()
+	}
+	if !hosts.Isolated() {
+		s.Cluster.Network = &network.Network{}
+		return s
+	}
+	s.Net = &hosts.Net{}
+	if disk.Missing(true) == "" {
+		s.Disks = map[string]*disk.Disk{"": nil}
+	}
+	return s
+}
+
+// Unavailable returns why the kind is unavailable in s, or "".
+func (k *Kind) Unavailable(env *Environment) string { return k.missing(env) }
+
+// Table renders the catalogue as a Markdown table.
+func Table() string {
+	var b strings.Builder
+	b.WriteString("| kind | family | effect | mechanism |\n|---|---|---|---|\n")
+	for _, k := range Catalogue() {
+		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", k.Name, k.Family, k.Does, k.How)
+	}
+	return b.String()
+}

@@ -1,0 +1,66 @@
+package leader
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/weir-project/weir/dispatcher/session"
+	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/fsm"
+)
+
+// sentBarriers holds the latest order sent on a session for each barrier.
+type sentBarriers map[fsm.BarrierKey]sentBarrier
+
+type sentBarrier struct {
+	order fsm.BarrierOrder
+	sendRecord
+}
+
+// barriers returns the barrier orders that are new or due for retransmission. wanted is true if the state has any barrier
+// order for the node.
+func (g *orderQueue) barriers(view *fsm.View, inc fsm.Incarnation, now clock.Reading) (orders []fsm.BarrierOrder, wanted bool) {
+	for o := range view.BarrierOrders(inc) {
+		wanted = true
+		if len(orders) == barriersPerRound {
+			g.dirty = true // the rest follows in the next round
+			break
+		}
+		before, sent := g.sentBarriers[o.Key]
+		if sent && covers(&before.order, &o) && clock.MinElapsed(before.at, now) < retransmitEvery {
+			before.round = g.round
+			g.sentBarriers[o.Key] = before
+			g.trackOldest(before.sendRecord)
+			continue
+		}
+		m := sendRecord{at: now, round: g.round}
+		g.sentBarriers[o.Key] = sentBarrier{o, m}
+		g.trackOldest(m)
+		orders = append(orders, o)
+	}
+	if !g.dirty {
+		maps.DeleteFunc(g.sentBarriers, func(_ fsm.BarrierKey, t sentBarrier) bool { return t.round != g.round })
+	}
+	return orders, wanted
+}
+
+// covers reports whether o has nothing that the earlier order lacked. A pass order shrinks as its dispatchers report, and need
+// not be sent again for that.
+func covers(before, o *fsm.BarrierOrder) bool {
+	if before.Action != o.Action || before.Permission != o.Permission || before.All != o.All || before.SetHash != o.SetHash {
+		return false
+	}
+	for _, p := range o.Pairs {
+		if !slices.Contains(before.Pairs, p) {
+			return false
+		}
+	}
+	return true
+}
+
+// packBarriers appends messages with the barrier orders to the batch.
+func (g *orderQueue) packBarriers(meta fsm.Meta, orders []fsm.BarrierOrder) {
+	for part := range slices.Chunk(orders, barriersPerMessage) {
+		g.batch = append(g.batch, session.Orders{Term: meta.Term, Index: meta.Index, Barriers: part, More: true})
+	}
+}

@@ -1,0 +1,19 @@
+package leader
+
+import (
+	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/fsm"
+)
+
+// GroupRate returns the load per second that a group's workers count; false unless this server has led long enough to measure it.
+func (l *Leader) GroupRate(view *fsm.View, group fsm.ChangefeedID) (rate uint64, measured bool) {
+	r := l.current()
+	if r == nil {
+		return 0, false
+	}
+	now := r.cfg.Clock.Now()
+	for _, row := range view.Shards(group) {
+		rate += r.rateOf(row, now)
+	}
+	return rate, clock.MinElapsed(r.began, now) >= 2*rateWindow
+}

@@ -1,0 +1,104 @@
+package leader
+
+import (
+	"context"
+	"maps"
+	"time"
+
+	"github.com/weir-project/weir/fsm"
+)
+
+// earlyPlansPerTick limits the plans that one group may request ahead of the scheduler's period. Each group has its own count, so
+// that one whose shards keep failing does not delay the handoffs of the others.
+const earlyPlansPerTick = 3
+
+// earlyPlans is the state of planForNewShards.
+type earlyPlans struct {
+	// created and ended are the state's counters, which advance when a dispatcher is created or loses its placement.
+	created fsm.DispatcherID
+	ended   uint64
+	// counts holds the number of plans that each group has requested while the log time was timeMS.
+	counts map[fsm.ChangefeedID]int
+	timeMS uint64
+}
+
+// planForNewShards wakes the scheduler when a shard may have become absent. Starting a shard takes only a few milliseconds, so
+// waiting for the scheduler's period would be most of a handoff.
+func (r *leaderTerm) planForNewShards(view *fsm.View) {
+	meta, early := view.Meta(), &r.earlyPlans
+	if early.created == meta.LastDispatcher && early.ended == meta.LastRecord {
+		return
+	}
+	if early.timeMS != meta.TimeMS || early.counts == nil {
+		early.timeMS, early.counts = meta.TimeMS, make(map[fsm.ChangefeedID]int)
+	}
+	for group := range view.Groups() {
+		changed := early.created != meta.LastDispatcher || endedAfter(view, group.ID, early.ended)
+		if !changed || group.Status != fsm.ChangefeedRunning || early.counts[group.ID] == earlyPlansPerTick {
+			continue
+		}
+		for range view.AbsentDispatchers(group.ID) {
+			early.counts[group.ID]++
+			r.requestPlan()
+			break
+		}
+	}
+	early.created, early.ended = meta.LastDispatcher, meta.LastRecord
+}
+
+// endedAfter reports whether a placement of the group may have ended after the record with a sequence number.
+func endedAfter(view *fsm.View, group fsm.ChangefeedID, seq uint64) bool {
+	for record := range view.RecentPlacementsOf(group) {
+		return record.Seq > seq
+	}
+	return view.Meta().Level < fsm.Level5 // its records do not name their group
+}
+
+const (
+	// workerMemoryMS is how long a group's worker stays in the list of nodes after its incarnation has ended.
+	workerMemoryMS     = 600_000
+	workerRemovalEvery = 30 * time.Second
+)
+
+// workerRemovalLoop removes the workers that have ended long ago. Autoscaled workers never return under the same name, so their
+// rows would otherwise accumulate until Policy.MaxNodes. A worker stays if a user has drained it or pinned a shard to it, because
+// its removal would undo that.
+func (r *leaderTerm) workerRemovalLoop(ctx context.Context) error {
+	// The state records the log index of an end but not its time, so each leader counts from when it first sees it.
+	seenMS := make(map[fsm.Incarnation]uint64)
+	return r.every(ctx, workerRemovalEvery, func(ctx context.Context) error {
+		removals := workerRemovals(r.fresh(), seenMS)
+		if len(removals) == 0 {
+			return nil
+		}
+		if _, err := r.propose(ctx, byLeader, removals...); err != nil {
+			r.log.Debug("ended workers not removed; will retry", "error", err)
+		}
+		return nil
+	})
+}
+
+// workerRemovals returns the removals that are due, and brings seenMS up to date.
+func workerRemovals(view *fsm.View, seenMS map[fsm.Incarnation]uint64) (removals []fsm.Command) {
+	maps.DeleteFunc(seenMS, func(inc fsm.Incarnation, _ uint64) bool {
+		_, exists := view.NodeOf(inc)
+		return !exists
+	})
+	pinned := make(map[fsm.NodeName]bool)
+	for _, name := range view.Pins() {
+		pinned[name] = true
+	}
+	nowMS := view.Meta().TimeMS
+	for n := range view.Nodes() {
+		if n.Group == "" || !ended(n.Status) || n.Draining || pinned[n.Name] {
+			continue
+		}
+		switch sinceMS, seen := seenMS[n.Incarnation]; {
+		case !seen:
+			seenMS[n.Incarnation] = nowMS
+		case nowMS-sinceMS >= workerMemoryMS && len(removals) < perProposal:
+			removals = append(removals, &fsm.RemoveNode{Node: n.Name})
+		}
+	}
+	return removals
+}

@@ -1,0 +1,84 @@
+// Package crashpolicy concludes from a group's lost workers whether a shard or a release is killing them. It is a pure function of the
+// facts in the state (fsm.WorkerLoss), so changing it changes no state hash. The scheduler acts on the conclusions, and health reports them.
+//
+// The policy has five parts:
+//
+//   - Strikes: a crash counts against each shard that the worker had (strikes.go).
+//   - Spreading: the scheduler keeps shards with strikes apart, so that only the cause of the crashes collects more.
+//   - Isolation: that shard then runs on a worker of its own (strikes.go).
+//   - Backoff: it waits before each retry, the longer the more a crash would cost (waits.go).
+//   - Probation: while new workers keep crashing, older ones get the shards (probation.go).
+//
+// A shard is isolated only on strong evidence: the process has named it, or the crashes come right after its start. Slower crashes are
+// left to a person, because a bad release or a failing machine produces the same records. Rules that try to tell those apart either
+// starve healthy shards or need exceptions that nobody on call can predict.
+//
+// docs/shards/scheduling.md states the rules for users, and leader/scheduler/crashes_test.go has the situation that needs each.
+package crashpolicy
+
+import (
+	"slices"
+
+	"github.com/weir-project/weir/fsm"
+)
+
+// Assessment is what a group's losses show in one view.
+type Assessment struct {
+	Workers Workers
+
+	view    *fsm.View
+	records map[fsm.DispatcherID]*record
+	// isolated is sorted, and includes shards that have been cleared since their last crash.
+	isolated []fsm.DispatcherID
+	level5   bool
+}
+
+// Assess reads the group's losses. Its cost depends only on those, and not on the size of the group.
+func Assess(view *fsm.View, group *fsm.Changefeed) *Assessment {
+	a := &Assessment{view: view}
+	if group.IsGroup() && view.Meta().Level == fsm.Level5 {
+		a.readLevel5(group)
+		return a
+	}
+	losses := readLosses(view, group.ID)
+	if len(losses) == 0 {
+		return a
+	}
+	a.records = make(map[fsm.DispatcherID]*record)
+	for i := range losses {
+		if explained := a.addStrikes(losses, &losses[i]); !explained {
+			a.Workers.add(&losses[i])
+		}
+	}
+	for id, r := range a.records { // sorted below
+		if r.Isolated() {
+			a.isolated = append(a.isolated, id)
+		}
+	}
+	slices.Sort(a.isolated)
+	return a
+}
+
+// Of returns the evidence against a shard, or the zero value if it has been cleared or has been in only one crash. Time on a
+// worker that may be dead clears nothing, so the caller says whether the shard's worker is known to be alive.
+func (a *Assessment) Of(row fsm.Dispatcher, workerAlive bool) Shard {
+	if a.level5 {
+		return a.ofLevel5(row, workerAlive)
+	}
+	r := a.records[row.ID]
+	if r == nil {
+		return Shard{}
+	}
+	last := a.view.LossOfShard(row.ID)
+	ranMS := r.ranMS + last.RanMS
+	if workerAlive && row.Phase == fsm.Running {
+		ranMS += a.view.Meta().TimeMS - row.PhaseMS
+	}
+	if last.Seq != r.seq || ranMS >= r.ClearMS { // the numbers differ once a user has resumed the shard
+		return Shard{}
+	}
+	return r.Shard
+}
+
+// MayBeIsolated lists the only shards that Of can report as isolated.
+func (a *Assessment) MayBeIsolated() []fsm.DispatcherID { return a.isolated }

@@ -1,0 +1,125 @@
+package scheduler
+
+import (
+	"slices"
+
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/leader/policy/warmup"
+)
+
+const (
+	// reshardsAtOnce limits a group's running splits and merges. Each keeps the state of its keys twice while it warms up.
+	reshardsAtOnce = 16
+	// New shards that start together queue for their store, and their requests wait meanwhile. A plan therefore stops after the step that
+	// brings it to minChildrenPerPlan of them, or in a large group to one in childShare.
+	minChildrenPerPlan, childShare = 4, 64
+	// autoResizeEveryMS paces the search for hot and cold shards, which reads the whole group.
+	autoResizeEveryMS = 1_000
+)
+
+// resize proposes the splits and merges that a group's resize still needs, or else those that its loads call for.
+func (p *planner) resize() {
+	failure := p.in.View.WarmUpFailureOf(fsm.WarmUpSubject{Group: p.group.ID})
+	if p.group.Status != fsm.ChangefeedRunning || !p.hasReshardRoom() || !p.mayInterrupt() || p.nowMS < warmup.RetryAtMS(&failure) {
+		return
+	}
+	switch r := p.group.Resizing; {
+	case r.Left > 0:
+		for _, step := range p.resizeSteps() {
+			if !p.reshard(step, r.Count, "the group is being resized") {
+				return
+			}
+		}
+	case r.Auto != fsm.AutoResize{} && p.in.ShardAverages != nil && p.nowMS >= p.from.ResizeAtMS && !p.paused:
+		p.next.ResizeAtMS = p.nowMS + autoResizeEveryMS
+		for shard, row := range p.in.View.Shards(p.group.ID) {
+			if !p.resizeByLoad(p.group.KeysOf(&shard), row) {
+				return
+			}
+		}
+	}
+}
+
+// resizeSteps returns the steps that the group's resize still needs.
+func (p *planner) resizeSteps() []fsm.ResizeStep {
+	if p.steps == nil {
+		p.steps = p.in.View.ResizeSteps(&p.group, p.group.Resizing.Count)
+	}
+	return p.steps
+}
+
+func (p *planner) hasReshardRoom() bool { return p.room() > 0 && p.ops.reshards < reshardsAtOnce }
+
+// resizeByLoad halves a hot shard, or merges a cold one with its other half. A rate is known only after a whole load window on one
+// placement, which keeps a new shard from changing again at once. It returns false if the plan can take no more.
+func (p *planner) resizeByLoad(keys fsm.ShardKeys, row fsm.Dispatcher) bool {
+	auto := p.group.Resizing.Auto
+	rate, known := p.in.ShardAverages.Rate(row)
+	if !known || p.pinned(row) {
+		return true
+	}
+	if rate >= uint64(auto.SplitRate) && 2*keys.Count <= auto.MaxCount {
+		return p.reshard(fsm.ResizeStep{Sources: []fsm.Dispatcher{row}, Children: 2}, 2*keys.Count, "its load is at or above that for a split")
+	}
+	other, even := keys.Sibling()
+	if !even || other.Number < keys.Number || keys.Count/2 < auto.MinCount {
+		return true
+	}
+	shard, sibling, exists := p.in.View.Shard(p.group, other.Name())
+	more, known := p.in.ShardAverages.Rate(sibling)
+	if !exists || p.group.KeysOf(&shard) != other || !known || rate+more > uint64(auto.MergeRate) || p.pinned(sibling) {
+		return true
+	}
+	return p.reshard(fsm.ResizeStep{Sources: []fsm.Dispatcher{row, sibling}, Children: 1}, keys.Count/2,
+		"the load of both halves is at or below that for a merge")
+}
+
+// reshard proposes one step if all its shards work, so that a failing shard or a silent worker does not hold up other keys. It returns
+// false if the plan can take no more.
+func (p *planner) reshard(step fsm.ResizeStep, count uint32, why string) bool {
+	unfit := func(row fsm.Dispatcher) bool {
+		return !p.movable(row) || !p.undisturbed(row) || p.nodeOf[row.Incarnation] == nil
+	}
+	if slices.ContainsFunc(step.Sources, unfit) {
+		return true
+	}
+	command, placed := p.chooseTargets(step, count)
+	// Full workers can give a child the place of an old shard, without a warm-up. Any further child would have no owner.
+	if len(p.pool(p.feedByID(p.group.ID)).members) == 0 || step.Children-placed > len(step.Sources) {
+		return false
+	}
+	p.proposeReshard(command, why)
+	p.noteInterruption(command.Sources...)
+	return p.hasReshardRoom() && p.mayInterrupt() && p.children < max(minChildrenPerPlan, int(count)/childShare)
+}
+
+// chooseTargets returns the command for a step, and how many of its new shards have a worker.
+func (p *planner) chooseTargets(step fsm.ResizeStep, count uint32) (command *fsm.Reshard, placed int) {
+	pool, first := p.pool(p.feedOf(step.Sources[0])), step.Sources[0]
+	command, rate := &fsm.Reshard{Count: count, Targets: make([]fsm.NodeName, step.Children)}, 0.0
+	for _, row := range step.Sources {
+		command.Sources = append(command.Sources, row.ID)
+		p.taken[row.ID] = true
+		rate += p.rateOf(row)
+		if m := pool.member(p.nodeOf[row.Incarnation]); m != nil {
+			p.adjust(m.node, -1, -p.rateOf(row))
+			pool.count(m, -1, -p.rateOf(row)-p.idle)
+		}
+	}
+	for ; placed < step.Children; placed++ {
+		to := p.choose(first, false)
+		if to == nil {
+			break
+		}
+		command.Targets[placed] = to.name
+		p.assign(first, to, rate/float64(step.Children))
+	}
+	return command, placed
+}
+
+func (p *planner) proposeReshard(command *fsm.Reshard, why string) {
+	p.propose(command, why)
+	p.slots--
+	p.ops.reshards++
+	p.children += len(command.Targets)
+}

@@ -1,0 +1,288 @@
+package health
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/errorcodes"
+)
+
+// A problem that can end by itself needs a person once it has lasted for patienceMS, or for longPatienceMS if the shards work
+// meanwhile. The history of a shard that fails often may not reach back that far, so patienceFailures quick ones in a row count too.
+const (
+	patienceMS       = 60_000
+	longPatienceMS   = 600_000
+	patienceFailures = 16
+	// joiningMS covers the start of a group's first worker, which creates the group before it registers.
+	joiningMS = 2_000
+	// crashingMS is how long after a crash the next one of a crash loop is expected, besides the life of the worker.
+	crashingMS    = 30_000
+	maxCrashingMS = 50_000
+	// suspicionMS exceeds the interval between the probes of a suspect. A standby gets no probes, and may have been repaired.
+	suspicionMS = 45_000
+)
+
+// findings describes a group's problems. A group's name never needs quoting in a command.
+func (e *Evaluator) findings(c *census) []Finding {
+	if e.group.Status == fsm.ChangefeedIsPaused {
+		return []Finding{e.paused()}
+	}
+	var all []Finding
+	add := func(f Finding, escalateAfterMS uint64) { all = append(all, e.escalate(f, escalateAfterMS)) }
+	available := e.countWorkers(func(w *worker) bool { return !w.Draining }) > 0
+	switch waiting := c.unowned.count + c.failing.count + c.quarantined; {
+	case waiting > 0 && !available:
+		add(e.noWorker(c, waiting), joiningMS)
+	case c.unowned.count > 0:
+		add(e.unowned(c), patienceMS)
+	}
+	// Users act on the first and most severe finding, which must not blame a shard that may be healthy.
+	crashing, isCrashing := e.crashingWorkers(c)
+	doubtsIsolation := isCrashing && c.isolated.count > 0 && !e.isolationExplains(c)
+	if doubtsIsolation {
+		crashing.SinceMS = min(crashing.SinceMS, c.isolated.sinceMS)
+		add(crashing, patienceMS)
+	}
+	for _, problem := range []struct {
+		shards          *tally
+		describe        func(*census) Finding
+		escalateAfterMS uint64
+	}{
+		{&c.excess, e.excess, patienceMS},
+		{&c.parked, e.parked, 0},
+		{&c.isolated, e.isolated, patienceMS},
+		{&c.failing, e.failing, patienceMS},
+		{&c.stalled, e.stalled, patienceMS},
+		{&c.restarting, e.restarting, restartPatienceMS(&c.restarting)},
+		{&c.catching, e.catching, longPatienceMS},
+	} {
+		if problem.shards.count > 0 {
+			f := problem.describe(c)
+			f.Shard = problem.shards.table.Name
+			add(f, problem.escalateAfterMS)
+		}
+	}
+	for _, f := range e.unserved() {
+		add(f, patienceMS)
+	}
+	switch {
+	case doubtsIsolation:
+	case isCrashing:
+		add(crashing, c.crashPatienceMS())
+	case c.isMost(&c.isolated):
+		add(e.mostIsolated(&c.isolated), longPatienceMS)
+	case c.struck.count > 0:
+		add(e.struck(&c.struck, e.crashAdvice(c.struck.row)+" "+e.parkingAdvice(c)), c.crashPatienceMS())
+	}
+	if f, found := e.failingWarmUps(); found {
+		add(f, longPatienceMS)
+	}
+	if f, found := e.waitingResize(); found {
+		add(f, longPatienceMS)
+	}
+	if f, found := e.suspectWorkers(); found {
+		add(f, 0)
+	}
+	return all
+}
+
+// escalate makes a finding require action once it has lasted for afterMS, unless that is zero.
+func (e *Evaluator) escalate(f Finding, afterMS uint64) Finding {
+	if open, recorded := e.openFor(f.Reason); recorded {
+		f.SinceMS = min(f.SinceMS, e.before(open))
+	}
+	f.NeedsAction = f.NeedsAction || (afterMS > 0 && e.meta.TimeMS-f.SinceMS >= afterMS)
+	return f
+}
+
+func (e *Evaluator) paused() Finding {
+	by := cmp.Or(e.group.StatusBy, "an unnamed requester")
+	return Finding{
+		Reason: fsm.GroupPaused.String(), Detail: "it was paused by " + by, Summary: fmt.Sprintf("Group %s was paused by %s.", e.group.Name, by),
+		NextStep: "Resume the group when its shards should run again.", Command: "weir group resume " + e.group.Name,
+	}
+}
+
+// restartPatienceMS returns zero unless one shard keeps restarting. In a large group, some shard has always just had two rare errors.
+func restartPatienceMS(t *tally) uint64 {
+	if t.row.Failures < patienceFailures {
+		return 0
+	}
+	return longPatienceMS
+}
+
+func (e *Evaluator) noWorker(c *census, waiting int) Finding {
+	cause := "All of its workers are draining."
+	if len(e.workers) == 0 {
+		cause = "It has no live worker. Its workers have not been started, are down or fenced, or cannot reach the servers."
+	}
+	return Finding{
+		Reason: ReasonNoWorker, SinceMS: cmp.Or(c.unowned.sinceMS, c.failing.sinceMS, c.isolated.sinceMS),
+		Summary: e.summarize(waiting, c, "waiting for a worker"), Cause: cause,
+		Detail:   fmt.Sprintf("no worker can take shards; waiting shards: %d of %d", waiting, c.shards),
+		NextStep: "Start a worker, or end a drain. Pause the group if it should not run.", Command: "weir group get " + e.group.Name,
+	}
+}
+
+func (e *Evaluator) excess(c *census) Finding {
+	limit := e.View.Capacity(&e.workers[0].Node)
+	return Finding{
+		Reason: ReasonShardCapacity, SinceMS: c.excess.sinceMS, Summary: e.summarize(c.excess.count, c, "for which no worker has room"),
+		Cause:    fmt.Sprintf("Every worker that can take shards has the most that it may have, which is %d.", limit),
+		Detail:   fmt.Sprintf("shards beyond the limit of %d per worker: %d of %d", limit, c.excess.count, c.shards),
+		NextStep: "Start more workers, or raise the limit with weir group update --max-shards-per-worker.",
+		Command:  "weir group get " + e.group.Name,
+	}
+}
+
+func (e *Evaluator) parked(c *census) Finding {
+	t := &c.parked
+	if t.table.IsParkedOnRequest() {
+		why := strings.TrimSpace("shard " + t.table.Name + " was parked " + t.table.Parked.Detail)
+		return Finding{
+			Reason: fsm.ShardParked.String(), NeedsAction: true, SinceMS: t.sinceMS, Summary: e.summarize(t.count, c, "parked"),
+			Cause: advice.Sentence(why), Detail: why, NextStep: "Resume the shard when it should run again.", Command: e.shardCommand("resume", t),
+		}
+	}
+	next := "Correct that error in the worker, then resume the group."
+	if reason := t.table.Parked.Reason; reason == "SHARD_TABLE_REPLACED" || reason == "SHARD_CURSOR_LOST" {
+		next = "If the database is being restored, wait until all of its tables are back. Then resume the group."
+	}
+	return Finding{
+		Reason: fsm.ShardParked.String(), NeedsAction: true, SinceMS: t.sinceMS, Detail: e.describeFailure("parked", t, c.shards),
+		Summary: e.summarize(t.count, c, "parked by a fatal error"), Cause: e.failureCause(t),
+		NextStep: next, Command: "weir group resume " + e.group.Name,
+	}
+}
+
+func (e *Evaluator) failing(c *census) Finding {
+	t := &c.failing
+	return Finding{
+		Reason: ReasonShardFailing, NeedsAction: e.View.QuickFailures(t.row) >= patienceFailures, SinceMS: t.sinceMS,
+		Detail: e.describeFailure("failing", t, c.shards), Summary: e.summarize(t.count, c, "failing"), Cause: e.failureCause(t),
+		NextStep: "Correct that error; the log of the worker has more. The shards are retried meanwhile.",
+		Command:  e.shardCommand("explain", t),
+	}
+}
+
+func (e *Evaluator) restarting(c *census) Finding {
+	t := &c.restarting
+	return Finding{
+		Reason: ReasonShardRestarting, SinceMS: t.sinceMS, Detail: e.describeFailure("restarting", t, c.shards),
+		Summary: e.summarize(t.count, c, "running again after errors"), Cause: e.failureCause(t),
+		NextStep: "Check that the shards get work done between their errors. Retry transient errors inside the handler.",
+		Command:  e.shardCommand("history", t),
+	}
+}
+
+func (e *Evaluator) describeFailure(condition string, t *tally, shards int) string {
+	reason, detail := lastFailure(e.View, t.table, t.row)
+	return joinPresent(fmt.Sprintf("%s shards: %d of %d; the first is %s", condition, t.count, shards, t.table.Name), reason, detail)
+}
+
+func (e *Evaluator) summarize(affected int, c *census, condition string) string {
+	return fmt.Sprintf("Group %s has %d of %d shards %s.", e.group.Name, affected, c.shards, condition)
+}
+
+func (e *Evaluator) failureCause(t *tally) string {
+	reason, detail := lastFailure(e.View, t.table, t.row)
+	return "Shard " + t.table.Name + " has failed: " + endSentence(cmp.Or(detail, reason))
+}
+
+func (e *Evaluator) shardCommand(verb string, t *tally) string {
+	return "weir group " + verb + " " + fsm.GroupArguments(e.group.Name, t.table.Name)
+}
+
+// endSentence returns a failure as the end of a sentence.
+func endSentence(detail string) string { return strings.TrimSuffix(detail, ".") + "." }
+
+func joinPresent(parts ...string) string {
+	return strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), ": ")
+}
+
+func (e *Evaluator) unowned(c *census) Finding {
+	t := &c.unowned
+	f := Finding{
+		Reason: ReasonShardUnowned, SinceMS: t.sinceMS,
+		NextStep: "If this lasts, find out what that shard waits for.", Command: e.shardCommand("explain", t), Shard: t.table.Name,
+	}
+	node, placed := e.View.NodeOf(t.row.Incarnation)
+	blocker, obstacle, remedy := e.View.ExplainObstacle(t.row)
+	why := "it waits to be placed"
+	switch {
+	case placed && !e.heard(node.Incarnation):
+		why = fmt.Sprintf("worker %s is fenced or sends no heartbeats; its shards are reassigned when its lease expires", node.Name)
+	case placed:
+		why = fmt.Sprintf("it is %s on worker %s", t.row.Phase, node.Name)
+	case e.View.HoldLeftMS() > 0:
+		why = "the cluster was restored, and waits until the leases of its former workers have ended"
+		f.NextStep = "Wait: the shards then start by themselves."
+	case blocker != 0:
+		why, f.NeedsAction, f.NextStep = obstacle, true, errorcodes.Explain("", advice.With("", remedy)).NextStep
+	}
+	f.Summary = e.summarize(t.count, c, "without a working owner")
+	f.Cause = fmt.Sprintf("The first is shard %s: %s.", t.table.Name, why)
+	f.Detail = fmt.Sprintf("shards without a working owner: %d of %d; the first is %s: %s", t.count, c.shards, t.table.Name, why)
+	return f
+}
+
+func (e *Evaluator) stalled(c *census) Finding {
+	t := &c.stalled
+	node, _ := e.View.NodeOf(t.row.Incarnation)
+	reason, detail := fsm.DisplayText(c.stall.StallReason), fsm.DisplayText(c.stall.StallDetail)
+	return Finding{
+		Reason: ReasonShardStalled, SinceMS: t.sinceMS, Summary: e.summarize(t.count, c, "stalled"),
+		Cause:    advice.Sentence(fmt.Sprintf("Shard %s is stalled on %s: %s", t.table.Name, node.Name, cmp.Or(detail, reason))),
+		Detail:   joinPresent(fmt.Sprintf("stalled shards: %d of %d; the first is %s", t.count, c.shards, t.table.Name), reason, detail),
+		NextStep: stallAdvice(reason), Command: "weir group shards " + e.group.Name,
+	}
+}
+
+func stallAdvice(reason string) string {
+	switch reason {
+	case "SHARD_TX_FAILING", "SHARD_LAGGING", "SHARD_LAG_UNKNOWN":
+		return errorcodes.Explain(reason, advice.Message{}).NextStep
+	case "SHARD_TX_ENDED":
+		return "Fix that write, and repeat those that were rejected. This report ends with a restart of the shard, or ten minutes after the last."
+	default:
+		return "Remove that cause. The shards then continue by themselves."
+	}
+}
+
+// suspectWorkers reports the live workers that the scheduler avoids. If it suspects them all, nothing sets one apart.
+func (e *Evaluator) suspectWorkers() (Finding, bool) {
+	if e.Suspects == nil {
+		return Finding{}, false
+	}
+	f := Finding{
+		Reason: ReasonWorkerSuspect, Command: "weir group get " + e.group.Name,
+		NextStep: "Read that worker's log, and compare its configuration with that of a working one.",
+	}
+	count, first := 0, ""
+	for _, s := range e.Suspects() {
+		if n, _ := e.View.Node(s.Node); n.Status != fsm.NodeStatusLive || !e.stillBroken(n, &s) {
+			continue
+		}
+		count++
+		if count == 1 {
+			first, f.SinceMS = joinPresent(string(s.Node), s.Reason, fsm.DisplayText(s.Detail)), s.LastMS
+			f.Cause = "Shards fail on worker " + string(s.Node) + ": " + endSentence(cmp.Or(fsm.DisplayText(s.Detail), s.Reason))
+		}
+	}
+	f.Summary = fmt.Sprintf("Group %s cannot use %d of its %d workers.", e.group.Name, count, len(e.workers))
+	f.Detail = fmt.Sprintf("workers on which shards fail far more than on the others: %d; the first is %s", count, first)
+	return f, count > 0 && count < len(e.workers)
+}
+
+// stillBroken reports whether a suspect deserves a concern. Below level 5 the scheduler also avoids a worker that had one failure
+// and still owns other shards, but a single error says little about the worker.
+func (e *Evaluator) stillBroken(n fsm.Node, s *Suspect) bool {
+	if e.meta.Level >= fsm.Level5 {
+		return e.meta.TimeMS-s.LastMS < suspicionMS
+	}
+	return s.Failures > 1 || e.View.Load(n.Incarnation).Placements == 0
+}

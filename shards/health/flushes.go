@@ -1,0 +1,91 @@
+package health
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/errorcodes"
+)
+
+// ReasonFlushFailed is both a concern and the reason with which a service reports the end of such a shard.
+const ReasonFlushFailed = "FLUSH_FAILED"
+
+// ReasonShardSaving is both a concern and the stall of a service's shard that stops only once it has saved its state.
+const ReasonShardSaving = "SHARD_SAVING"
+
+// flushRecords limits the ended placements that are searched.
+const flushRecords = 1_024
+
+// unsavedState reports state that is in danger, or lost. It comes first, and whatever else is said of the group: the workers of a paused,
+// parked or removed shard look safe to kill.
+func (e *Evaluator) unsavedState() (all []Finding) {
+	if f, found := e.savingShards(); found {
+		all = append(all, e.escalate(f, patienceMS))
+	}
+	if f, found := e.failedFlush(); found {
+		all = append(all, e.escalate(f, 0))
+	}
+	return all
+}
+
+// savingShards reads only the placements of a service's workers, which include the shards that are being dropped.
+func (e *Evaluator) savingShards() (Finding, bool) {
+	var saving tally
+	var detail string
+	for _, w := range e.workers {
+		if !w.Receipts || !w.heard() {
+			continue
+		}
+		for row := range e.View.DispatchersOn(w.Incarnation) {
+			report := e.reportOf(row)
+			if report.StallReason != ReasonShardSaving {
+				continue
+			}
+			t, _ := e.View.Table(row.Table)
+			saving.add(t, row, e.before(time.Duration(report.StateAgeMS)*time.Millisecond))
+			if saving.row.ID == row.ID {
+				detail = fmt.Sprintf("shard %s is on worker %s: %s", t.Name, w.Name, fsm.DisplayText(report.StallDetail))
+			}
+		}
+	}
+	return Finding{
+		Reason: ReasonShardSaving, SinceMS: saving.sinceMS, Shard: saving.table.Name,
+		Summary: fmt.Sprintf("Group %s has state that is not saved yet, in %d of its shards that have to stop.", e.group.Name, saving.count),
+		Detail:  fmt.Sprintf("shards that wait to save: %d; %s", saving.count, detail), Cause: advice.Sentence(detail),
+		NextStep: errorcodes.Explain(ReasonShardSaving, advice.Message{}).NextStep, Command: "weir group shards " + e.group.Name,
+	}, saving.count > 0
+}
+
+// failedFlush reports the shards whose ownership has ended while they were saving state. Their successors work, so nothing else would show that. In a
+// shutdown several usually fail together, and the numbers in the latest one's message must not pass for the whole loss.
+func (e *Evaluator) failedFlush() (Finding, bool) {
+	var failed []fsm.PlacementRecord // the latest first
+	read := 0
+	for r := range e.View.RecentPlacementsOf(e.group.ID) {
+		read++
+		if read > flushRecords || e.meta.TimeMS-r.EndedMS >= longPatienceMS {
+			break
+		}
+		if r.Reason == ReasonFlushFailed {
+			failed = append(failed, r)
+		}
+	}
+	if len(failed) == 0 {
+		return Finding{}, false
+	}
+	why := fmt.Sprintf("worker %s: %s", failed[0].Node, fsm.DisplayText(failed[0].Detail))
+	f := Finding{
+		Reason: ReasonFlushFailed, NeedsAction: true, SinceMS: failed[len(failed)-1].EndedMS,
+		Summary: fmt.Sprintf("Group %s has lost state that a shard held only in memory.", e.group.Name),
+		Detail:  "state was lost on " + why, Cause: "On " + why + ".", Command: "weir group get " + e.group.Name,
+		NextStep: "Check the data of the shards that the workers' logs name. This report ends ten minutes after the last loss.",
+	}
+	if len(failed) > 1 {
+		f.Summary = fmt.Sprintf("Group %s has lost state that its shards held only in memory, in at least %d stops.", e.group.Name, len(failed))
+		f.Detail = fmt.Sprintf("state was lost in at least %d stops; the latest was on %s", len(failed), why)
+		f.Cause = "The latest was on " + why + "."
+	}
+	return f, true
+}

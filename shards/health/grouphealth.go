@@ -1,0 +1,165 @@
+// Package health computes whether the shards of a group are working. The API, the concerns, the history and the metrics all
+// report its result, so they cannot disagree. Like a changefeed's health, it is derived and not stored.
+package health
+
+import (
+	"slices"
+	"time"
+
+	"github.com/weir-project/weir/dispatcher/session"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/liveness"
+	"github.com/weir-project/weir/leader/policy/crashpolicy"
+)
+
+// State summarizes a group. Its values are those of weir.v1.Group.health.
+type State string
+
+// The states.
+const (
+	OK       State = "ok"
+	Degraded State = "degraded" // some shards or workers have a problem
+	Stalled  State = "stalled"  // no shard works
+	Paused   State = "paused"
+	Removing State = "removing"
+	// Unknown replaces OK on a server that has not heard the shards' workers: a follower, or a leader that has just been elected. It
+	// also does so until a shard's new owner has measured its lag.
+	Unknown State = "unknown"
+)
+
+// States lists every state.
+func States() []State { return []State{OK, Degraded, Stalled, Paused, Removing, Unknown} }
+
+// Reason codes that only groups have.
+const (
+	ReasonNoWorker     = "NO_WORKER"
+	ReasonShardUnowned = "SHARD_UNOWNED"
+	ReasonShardFailing = "SHARD_FAILING"
+	ReasonShardStalled = "SHARD_STALLED"
+
+	ReasonShardRestarting = "SHARD_RESTARTING"
+	ReasonShardIsolated   = "SHARD_ISOLATED"
+	ReasonShardCapacity   = "SHARD_CAPACITY"
+	ReasonResizeWaiting   = "RESIZE_WAITING"
+	ReasonWarmUpFailing   = "WARM_UP_FAILING"
+	ReasonWorkersCrashing = "WORKERS_CRASHING"
+)
+
+// ReasonWorkerSuspect was released with the spelling that changefeeds have for their agents.
+const ReasonWorkerSuspect = "NODE_SUSPECT"
+
+// Health is the result for one group.
+type Health struct {
+	State State
+	// Running counts the shards that are working (see Evaluator.Working), and Workers the live nodes that the leader hears.
+	Shards, Running, Workers int
+	// A shard that is not working counts as the first of these that applies, unless it is in a brief handover.
+	Parked, Failing, Unowned, Stalled int
+	// Idle counts the workers that have no shard, by the reason for that.
+	Idle map[string]int
+	// Findings has at most one element for each reason code, however many shards are affected.
+	Findings []Finding
+	// Lag is the highest that a worker reports, or nil.
+	Lag *Lag
+	// WatchedBy and Unwatched are as in weir.v1.Group.
+	WatchedBy []string
+	Unwatched string
+}
+
+// Finding is a problem and its next step.
+type Finding struct {
+	// Detail states in one line what Summary and Cause state separately.
+	Summary, Cause                    string
+	Reason, Detail, NextStep, Command string
+	NeedsAction                       bool
+	// Shard is the one that Cause names, if any.
+	Shard string
+	// SinceMS is in state-machine time; 0 if unknown.
+	SinceMS uint64
+}
+
+// Input is what the health of a group is computed from. Only View is required; without the rest, the result is what the replicated
+// state alone says.
+type Input struct {
+	View *fsm.View
+	// WallMS is the time of day, for messages.
+	WallMS int64
+	// Contact and Progress are known only to the leader.
+	Contact  func(*fsm.Node) liveness.Contact
+	Progress func(fsm.DispatcherID) (session.Progress, bool)
+	// Suspects returns the workers that the scheduler avoids. The scheduler is in a higher layer, so the caller asks it.
+	Suspects func() []Suspect
+	// Rejections describes the workers that the servers turn away.
+	Rejections []Rejection
+	// OpenFor returns for how long a concern of the group has been open, if the history has its beginning and not its end.
+	OpenFor func(reason string) (time.Duration, bool)
+}
+
+// Suspect is a worker that the scheduler avoids.
+type Suspect struct {
+	Node     fsm.NodeName
+	Failures int
+	// LastMS, Reason and Detail describe the latest failure.
+	LastMS         uint64
+	Reason, Detail string
+}
+
+// Evaluator evaluates one group in one view.
+type Evaluator struct {
+	Input
+
+	meta     fsm.Meta
+	group    fsm.Changefeed
+	crashes  *crashpolicy.Assessment
+	workers  []*worker
+	workerOf map[fsm.Incarnation]*worker
+}
+
+// New reads the group's workers.
+func New(in Input, group fsm.Changefeed) *Evaluator {
+	e := &Evaluator{Input: in, meta: in.View.Meta(), group: group, workerOf: map[fsm.Incarnation]*worker{}}
+	e.crashes = crashpolicy.Assess(in.View, &group)
+	e.readWorkers()
+	return e
+}
+
+// Evaluate reads every shard of the group.
+func (e *Evaluator) Evaluate() Health {
+	c := e.count()
+	h := Health{
+		Shards: c.shards, Running: c.working, Workers: e.countWorkers((*worker).heard),
+		Parked: c.parked.count, Failing: c.failing.count + c.quarantined, Unowned: c.unowned.count + c.excess.count, Stalled: c.stalled.count + c.saving,
+		Idle: e.idleWorkers(),
+	}
+	h.WatchedBy, h.Unwatched = e.watchers()
+	lag, awaitsLag := c.groupLag(h.WatchedBy)
+	h.Lag = lag
+	h.Findings = e.withRejections(slices.Concat(e.unsavedState(), e.findings(&c), e.Stragglers(), e.ineligibleWorkers()))
+	switch {
+	case e.group.Status == fsm.ChangefeedIsRemoving:
+		h.State = Removing
+	case e.group.Status != fsm.ChangefeedRunning:
+		h.State = Paused
+	case len(h.Findings) == 0 && (c.awaited > 0 || awaitsLag || h.Shards > 0 && h.Workers == 0):
+		h.State = Unknown
+	case len(h.Findings) == 0:
+		h.State = OK
+	case c.working+c.perhapsWorking == 0 && h.Parked+h.Failing+h.Unowned+h.Stalled > 0:
+		h.State = Stalled
+	default:
+		h.State = Degraded
+	}
+	return h
+}
+
+func (e *Evaluator) openFor(reason string) (time.Duration, bool) {
+	if e.OpenFor == nil {
+		return 0, false
+	}
+	return e.OpenFor(reason)
+}
+
+// before returns the state-machine time that lies the given duration back.
+func (e *Evaluator) before(d time.Duration) uint64 {
+	return e.meta.TimeMS - min(uint64(max(d.Milliseconds(), 0)), e.meta.TimeMS)
+}
