@@ -96,6 +96,16 @@ type action struct {
 	a, b, c uint8
 }
 
+// These methods name the operands by their meaning. Each applies to the kinds whose comment lists that operand.
+
+func (a action) dispatcher() int    { return int(a.a) }
+func (a action) node() int          { return int(a.a) }
+func (a action) table() int         { return int(a.a) }
+func (a action) operator() int      { return int(a.a) }
+func (a action) straggler() int     { return int(a.a) }
+func (a action) shardCount() uint32 { return uint32(a.a) + 1 }
+func (a action) child() int         { return int(a.b) }
+
 // stale reports whether the action must change nothing.
 func (a action) stale() bool { return a.kind >= doReportStale && a.kind <= lastCommand }
 
@@ -122,7 +132,7 @@ func (w *World) build(sh *shape, a action) scriptedCommand {
 		again.request, again.line = "again", "req=again times=2 "+again.line
 		return again
 	case doCancel:
-		id := sh.ops[a.a].ID
+		id := sh.ops[a.operator()].ID
 		return scriptedCommand{command: &fsm.CancelOperator{Op: id}, line: "cancel " + id.String()}
 	case doSplit:
 		return w.buildSplit(sh, a)
@@ -151,7 +161,7 @@ func (w *World) build(sh *shape, a action) scriptedCommand {
 	case doResume:
 		return scriptedCommand{command: &fsm.ResumeChangefeed{Name: feedName}, line: "resume " + feedName}
 	case doAddTable:
-		return buildAddTable(w.Tables[a.a], w.AddAt)
+		return buildAddTable(w.Tables[a.table()], w.AddAt)
 	case doDropTable:
 		return buildDropTable(sh, a)
 	default:
@@ -160,7 +170,7 @@ func (w *World) build(sh *shape, a action) scriptedCommand {
 }
 
 func buildMerge(sh *shape, a action) scriptedCommand {
-	one, two := sh.rows[a.a].ID, sh.rows[a.b].ID
+	one, two := sh.rows[a.dispatcher()].ID, sh.rows[a.b].ID
 	return scriptedCommand{
 		command: &fsm.AdmitOperator{Op: fsm.OpMerge, Sources: []fsm.DispatcherID{one, two}},
 		line:    fmt.Sprintf("merge %s,%s", dispatcherName(one), dispatcherName(two)),
@@ -168,7 +178,7 @@ func buildMerge(sh *shape, a action) scriptedCommand {
 }
 
 func buildDropTable(sh *shape, a action) scriptedCommand {
-	t := &sh.tabs[a.a]
+	t := &sh.tabs[a.table()]
 	ref := fsm.TableRef{Schema: t.Schema, Name: t.Name}
 	return scriptedCommand{
 		command: &fsm.DropTables{Changefeed: feedName, Tables: []fsm.TableRef{ref}},
@@ -177,7 +187,7 @@ func buildDropTable(sh *shape, a action) scriptedCommand {
 }
 
 func (w *World) buildOperator(sh *shape, a action) scriptedCommand {
-	row, to := &sh.rows[a.a], w.nodeName(int(a.b))
+	row, to := &sh.rows[a.dispatcher()], w.nodeName(int(a.b))
 	m := &fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: row.ID, To: to}
 	d := dispatcherName(row.ID)
 	//exhaustive:ignore
@@ -203,7 +213,7 @@ func (w *World) buildOperator(sh *shape, a action) scriptedCommand {
 }
 
 func (w *World) buildSplit(sh *shape, a action) scriptedCommand {
-	row, at := &sh.rows[a.a], w.Cells[a.b].span.Start
+	row, at := &sh.rows[a.dispatcher()], w.Cells[a.b].span.Start
 	m := &fsm.AdmitOperator{
 		Op: fsm.OpSplit, Dispatcher: row.ID, Spans: []fsm.Span{{Start: row.Span.Start, End: at}, {Start: at, End: row.Span.End}},
 	}
@@ -216,11 +226,11 @@ func (w *World) buildSplit(sh *shape, a action) scriptedCommand {
 }
 
 func (w *World) buildNode(sh *shape, a action) scriptedCommand {
-	n, name := &sh.nodes[a.a], w.nodeName(int(a.a))
+	n, name := &sh.nodes[a.node()], w.nodeName(a.node())
 	//exhaustive:ignore
 	switch a.kind {
 	case doRegister:
-		return w.buildRegister(int(a.a))
+		return w.buildRegister(a.node())
 	case doFence:
 		return scriptedCommand{command: &fsm.FenceNode{Node: name}, line: "fence " + string(name)}
 	case doStartDrain:
@@ -246,8 +256,8 @@ func (w *World) buildNode(sh *shape, a action) scriptedCommand {
 
 // buildExit builds the report that a node's process has exited, from its successor or its parent.
 func (w *World) buildExit(sh *shape, a action) scriptedCommand {
-	name := w.nodeName(int(a.a))
-	exit := fsm.Exit{Incarnation: sh.nodes[a.a].incarnation, WaitedMS: uint32(a.b) * w.MaxWriteMS}
+	name := w.nodeName(a.node())
+	exit := fsm.Exit{Incarnation: sh.nodes[a.node()].incarnation, WaitedMS: uint32(a.b) * w.MaxWriteMS}
 	if a.kind == doSucceedLate || a.kind == doExitedLate {
 		exit = fsm.Exit{Incarnation: exit.Incarnation - 1, WaitedMS: w.MaxWriteMS}
 	}
@@ -315,7 +325,7 @@ func (w *World) buildReport(sh *shape, a action) scriptedCommand {
 	if a.kind != doReport {
 		return w.buildStaleReports(sh, a)
 	}
-	row := &sh.rows[a.a]
+	row := &sh.rows[a.dispatcher()]
 	r := fsm.PlacementReport{
 		PlacementPosition: fsm.PlacementPosition{Dispatcher: row.ID, Epoch: row.Epoch}, What: fsm.ReportKind(a.b),
 	}
@@ -342,7 +352,7 @@ func reportOf(node fsm.NodeName, inc fsm.Incarnation, reports ...fsm.PlacementRe
 
 // buildStaleReports builds one command with every placement report from a node that must be ignored.
 func (w *World) buildStaleReports(sh *shape, a action) scriptedCommand {
-	n := &sh.nodes[a.a]
+	n := &sh.nodes[a.node()]
 	inc := n.incarnation
 	if a.kind == doReportEnded {
 		inc--
@@ -363,7 +373,7 @@ func (w *World) buildStaleReports(sh *shape, a action) scriptedCommand {
 			}
 		}
 	}
-	return reportOf(w.nodeName(int(a.a)), inc, all...)
+	return reportOf(w.nodeName(a.node()), inc, all...)
 }
 
 // staleEpoch returns an epoch other than the dispatcher's current one.

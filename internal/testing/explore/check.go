@@ -97,8 +97,8 @@ func checkEnds(before *shape, a action, e *edge) error {
 		if !row.placed() || e.kept[i] {
 			continue
 		}
-		byNode := a.kind == doReport && int(a.a) == i && fsm.ReportKind(a.b) != fsm.ReportRunning
-		withNode := a.ends() && int(a.a) == row.node
+		byNode := a.kind == doReport && a.dispatcher() == i && fsm.ReportKind(a.b) != fsm.ReportRunning
+		withNode := a.ends() && a.node() == row.node
 		if !byNode && !withNode {
 			return violation("a placement ends by its node's report or with its node", "dispatcher %d under %s", row.ID, row.Epoch)
 		}
@@ -163,11 +163,11 @@ func (a action) reportsPosition(d int, row *rowShape) bool {
 	//exhaustive:ignore
 	switch a.kind {
 	case doReport:
-		return int(a.a) == d && a.c != 0
+		return a.dispatcher() == d && a.c != 0
 	case doBarrierReport:
-		return int(a.a) == d
+		return a.dispatcher() == d
 	case doBarrierAll, doGoodbye:
-		return int(a.a) == row.node
+		return a.node() == row.node
 	default:
 		return false
 	}

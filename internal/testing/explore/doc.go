@@ -4,7 +4,7 @@
 //
 // A [World] is a model with a few nodes, tables and barriers and a set of enabled commands. [Explore] searches its reachable
 // states breadth first. The actions are user requests, node reports (including late, duplicate and reordered ones), expiries,
-// fencing, and the nodes' local steps.
+// fencing, and the nodes' local steps. Every world begins as a new cluster does, by recording the highest feature level.
 //
 // # State space reduction
 //

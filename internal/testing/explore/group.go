@@ -2,13 +2,24 @@ package explore
 
 import (
 	"fmt"
+	"math"
 	"strings"
 
 	"github.com/weir-project/weir/fsm"
 )
 
-// In a world with World.Workers, the changefeed is a group of named shards, and its tables are the shards. The actions are the
-// same, but become the commands for groups. A stop report may also be fatal, which parks its shard.
+// The worlds of shard groups.
+//
+// Problem: groups have commands and rules of their own, but their shards move by the same operators and orders as a changefeed's
+// dispatchers. A second model of the nodes would double the checker, and could drift from the first.
+//
+// Idea: the state machine stores a group as a changefeed with one table and one dispatcher for each shard, and so does the model. A
+// world with World.Workers has the same nodes and actions as any other. This file only turns an action into the group's command where
+// that differs: doAddTable adds a shard, doDropTable removes one, and doPause pauses the group. It also adds what only workers can do,
+// which is to warm up before a move, and to report a fatal error that parks the shard.
+//
+// Invariant: every property of a changefeed holds for a group too, including one writer per key. In addition, a shard is placed only on a
+// worker of its group, and a report about one shard never changes the phase of another. checkGroup checks both after every command.
 
 func shardWorld() *World {
 	shard := []fsm.TableSpec{{Name: "a"}}
@@ -34,39 +45,34 @@ func twoShardsWorld() *World {
 	}
 }
 
-// warmUpWorld has no deadlines. One that passes has the same effect as the destination's report, which can come at any time.
+// warmUpWorld has no deadlines. One that passes has the same effect as the destination's report, which can come at any time. The
+// records of failed warm-ups are not modeled, because no decision of Apply reads them.
 func warmUpWorld() *World {
 	shard := []fsm.TableSpec{{Name: "a"}}
 	return &World{
 		Short: true,
 		Name:  "warm-up",
-		Bounds: "one named shard; 2 workers that warm up, and are lost, fenced or drained at any time; moves, removals, cancellations, " +
-			"fatal errors, pauses",
+		Bounds: "one named shard; 2 workers whose warm-ups succeed or fail, and that are lost, fenced or drained at any time; moves, " +
+			"removals, cancellations, fatal errors, pauses",
 		Nodes: 2, Workers: 2, Cells: []cell{whole("a")}, First: shard, Tables: shard, MaxDispatchers: 1,
-		Requests: []kind{doAdd, doMove, doWarm, doCancel, doPause, doResume, doDropTable, doRegister, doFence, doStartDrain, doClearDrain},
-		Losses:   true,
+		Requests: []kind{
+			doAdd, doMove, doWarm, doFailWarmUp, doHandOver, doCancel, doPause, doResume, doDropTable, doRegister, doFence, doStartDrain,
+			doClearDrain,
+		},
+		Losses: true,
 	}
 }
 
-// atLevel6 lets a world's warm-ups fail, and its moves wait for their handover. The records of the failures are not modeled, because no
-// decision of Apply reads them.
-func atLevel6(w *World) *World {
-	w.Name += " at level 6"
-	w.Bounds += "; failed warm-ups"
-	w.Requests = append(w.Requests, doFailWarmUp, doHandOver)
-	return w
+// fatalMarker takes the place of the position in a doReport, and makes that report fatal. A shard has no position, and no track is long
+// enough to reach this value. A field of its own would enlarge the action that the search stores for each of its millions of states.
+const fatalMarker = math.MaxUint8
+
+// fatalStop returns the report that a dispatcher has stopped with a fatal error.
+func fatalStop(dispatcher uint8) action {
+	return action{kind: doReport, a: dispatcher, b: uint8(fsm.ReportStopped), c: fatalMarker}
 }
 
-// recordLevel6 is for the rules that a simulated level does not enable.
-func recordLevel6() []scriptedCommand {
-	return []scriptedCommand{
-		{command: &fsm.AnnounceServer{Server: "s1", Address: "s1:1", HighestLevel: fsm.Level6}, line: "announce s1 s1:1 level=6"},
-		{command: &fsm.SetFeatureLevel{Level: fsm.Level6}, line: "level 6"},
-	}
-}
-
-// fatalReport is the third operand of a doReport that is fatal. Shards have no positions, which that operand otherwise holds.
-const fatalReport = 255
+func (a action) isFatalStop() bool { return a.kind == doReport && a.c == fatalMarker }
 
 func (w *World) groupCreation() scriptedCommand {
 	if w.Resizable {
@@ -89,36 +95,41 @@ func (w *World) buildForGroup(sh *shape, a action) (scriptedCommand, bool) {
 	case a.kind == doResume:
 		c = scriptedCommand{command: &fsm.ResumeGroup{Name: feedName}, line: "resume-group " + feedName}
 	case a.kind == doAddTable:
-		name := w.Tables[a.a].Name
+		name := w.Tables[a.table()].Name
 		c.command = &fsm.ChangeShards{Group: feedName, Add: []string{name}}
 		c.line = "change-shards " + feedName + " add=" + name
 	case a.kind == doDropTable:
-		name := sh.tabs[a.a].Name
+		name := sh.tabs[a.table()].Name
 		c.command = &fsm.ChangeShards{Group: feedName, Remove: []string{name}}
 		c.line = "change-shards " + feedName + " remove=" + name
 	case a.kind == doWarm:
-		c = buildWarm(&sh.ops[a.a], a.b, fsm.ReportWarm)
+		c = buildWarm(&sh.ops[a.operator()], a.child(), fsm.ReportWarm)
 	case a.kind == doFailWarmUp:
-		c = buildWarm(&sh.ops[a.a], a.b, fsm.ReportStartFailed)
+		c = buildWarm(&sh.ops[a.operator()], a.child(), fsm.ReportStartFailed)
 	case a.kind == doHandOver:
-		c = scriptedCommand{command: &fsm.HandOver{Op: sh.ops[a.a].ID}, line: fmt.Sprintf("hand-over %v", sh.ops[a.a].ID)}
+		id := sh.ops[a.operator()].ID
+		c = scriptedCommand{command: &fsm.HandOver{Op: id}, line: fmt.Sprintf("hand-over %v", id)}
 	case a.kind == doForget:
-		c = buildForget(&sh.stragglers[a.a])
+		c = buildForget(&sh.stragglers[a.straggler()])
 	case a.kind == doReshard:
-		c = w.buildReshard(sh, a)
+		c = w.buildReshard(sh, a.node())
 	case a.kind == doResize:
-		c.command = &fsm.ResizeGroup{Name: feedName, Count: uint32(a.a) + 1}
-		c.line = fmt.Sprintf("resize-group %s count=%d", feedName, a.a+1)
+		c.command = &fsm.ResizeGroup{Name: feedName, Count: a.shardCount()}
+		c.line = fmt.Sprintf("resize-group %s count=%d", feedName, a.shardCount())
 	case a.kind == doRemoveGroup:
 		c = scriptedCommand{command: &fsm.RemoveGroup{Name: feedName}, line: "remove-group " + feedName}
-	case a.kind == doReport && a.c == fatalReport:
-		row := &sh.rows[a.a]
-		c = reportOf(w.nodeName(row.node), row.Incarnation, fsm.PlacementReport{
-			PlacementPosition: fsm.PlacementPosition{Dispatcher: row.ID, Epoch: row.Epoch}, What: fsm.ReportKind(a.b), Fatal: true,
-		})
-		c.line += " fatal=true"
+	case a.isFatalStop():
+		c = w.buildFatalStop(&sh.rows[a.dispatcher()])
 	}
 	return c, c.command != nil
+}
+
+func (w *World) buildFatalStop(row *rowShape) scriptedCommand {
+	c := reportOf(w.nodeName(row.node), row.Incarnation, fsm.PlacementReport{
+		PlacementPosition: fsm.PlacementPosition{Dispatcher: row.ID, Epoch: row.Epoch}, What: fsm.ReportStopped, Fatal: true,
+	})
+	c.line += " fatal=true"
+	return c
 }
 
 // checkGroup checks that shards run only on the group's workers, and that a report about one shard stops no other.
@@ -131,7 +142,10 @@ func (w *World) checkGroup(before, after *shape, a action) error {
 		if row.placed() && row.node >= w.Workers {
 			return violation("a shard runs only on its group's workers", "dispatcher %d is on %s", row.ID, w.nodeName(row.node))
 		}
-		if was := before.rank(row.ID); a.kind == doReport && was >= 0 && was != int(a.a) && before.rows[was].Phase != row.Phase {
+		was := before.rank(row.ID)
+		changedPhase := was >= 0 && before.rows[was].Phase != row.Phase
+		reportOfAnother := a.kind == doReport && a.dispatcher() != was
+		if changedPhase && reportOfAnother {
 			return violation("a shard's failure stays local", "dispatcher %d is now %s", row.ID, row.Phase)
 		}
 	}

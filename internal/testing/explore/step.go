@@ -115,7 +115,7 @@ func (t *stepper) reportActions(s *state, r *record, buf []action) []action {
 		case stopped:
 			buf = append(buf, action{kind: doReport, a: d, b: uint8(fsm.ReportStopped), c: r.positionOperand()})
 			if t.world.Workers > 0 {
-				buf = append(buf, action{kind: doReport, a: d, b: uint8(fsm.ReportStopped), c: fatalReport})
+				buf = append(buf, fatalStop(d))
 			}
 		case failed:
 			buf = append(buf, action{kind: doReport, a: d, b: uint8(fsm.ReportStartFailed)})

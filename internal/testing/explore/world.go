@@ -87,16 +87,12 @@ type NodeRules struct {
 // begin returns the initial state machine state and the script that sets it up.
 func (w *World) begin() (*fsm.State, []string, error) {
 	s := fsm.New()
-	s.SimulateLevel(fsm.HighestLevel) // as the scenario that replays a counterexample does
 	c := concrete{state: s}
 	c.apply(
 		fsm.Proposal{Command: &fsm.BeginTerm{Server: "s1"}},
 		fsm.Proposal{Command: &fsm.BeginGeneration{Generation: 1, Cluster: "scenario", Why: fsm.GenerationBootstrap}},
 	)
-	var commands []scriptedCommand
-	if w.allows(doHandOver) {
-		commands = recordLevel6()
-	}
+	commands := recordHighestLevel()
 	for i := range w.Nodes {
 		commands = append(commands, w.buildRegister(i))
 	}
@@ -111,6 +107,17 @@ func (w *World) begin() (*fsm.State, []string, error) {
 		}
 	}
 	return s, script, nil
+}
+
+// recordHighestLevel returns the commands with which a new cluster raises its feature level.
+func recordHighestLevel() []scriptedCommand {
+	return []scriptedCommand{
+		{
+			command: &fsm.AnnounceServer{Server: "s1", Address: "s1:1", HighestLevel: fsm.HighestLevel},
+			line:    fmt.Sprintf("announce s1 s1:1 level=%d", fsm.HighestLevel),
+		},
+		{command: &fsm.SetFeatureLevel{Level: fsm.HighestLevel}, line: fmt.Sprintf("level %d", fsm.HighestLevel)},
+	}
 }
 
 func (w *World) creation() scriptedCommand {

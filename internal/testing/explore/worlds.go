@@ -7,7 +7,6 @@ func Worlds() []*World {
 	return []*World{
 		admissionWorld(), pauseWorld(), dropWorld(), drainWorld(), moveOneWorld(), leaseWorld(), unfencedWorld(),
 		shardWorld(), twoShardsWorld(), warmUpWorld(), resizeWorld(), resizeRestoreWorld(), failsafeWorld(),
-		atLevel6(warmUpWorld()), atLevel6(resizeRestoreWorld()),
 		barrierWorld(), decisionWorld(), syncWorld(), chainWorld(), barrierSplitWorld(), barrierMoveWorld(), barrierMovesWorld(), syncMoveWorld(),
 		moveWorld(), splitWorld(), restoreWorld(), lateTableWorld(), syncSkipWorld(),
 	}
