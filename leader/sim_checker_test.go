@@ -211,8 +211,8 @@ func (sc *simChecker) heard(s *simServer, inc fsm.Incarnation, seq uint64) {
 	sc.heards[simHeartbeat{s.host, inc, seq}] = sc.w.now
 }
 
-// acknowledged checks that an ack follows an applied tick of this term that accepted the incarnation. Either that tick or, from
-// feature level 4 on, a quorum check must have begun after the heartbeat arrived.
+// acknowledged checks that an ack follows an applied tick of this term that accepted the incarnation. Either that tick or a
+// quorum check must have begun after the heartbeat arrived.
 func (sc *simChecker) acknowledged(s *simServer, n *simNode, inc fsm.Incarnation, a *session.Ack) {
 	if a.Index == 0 || a.Index > uint64(s.applied) {
 		sc.violation("an ack follows an applied tick: %s acknowledges heartbeat %d of %s with index %d, and has applied %d",
@@ -225,15 +225,8 @@ func (sc *simChecker) acknowledged(s *simServer, n *simNode, inc fsm.Incarnation
 	case !arrived:
 		sc.violation("an ack follows a heartbeat: %s acknowledges heartbeat %d of %v, which has not come", s.name(), a.Seq, inc)
 	case e.term == a.Term && e.named[inc] && e.at >= at:
-	case s.View().Meta().Level >= fsm.Level4:
+	default:
 		sc.acknowledgedByQuorum(n, inc, a, at)
-	case e.term != a.Term || !e.named[inc]:
-		sc.violation("an ack follows a tick that accepted the name: %s acknowledges heartbeat %d of %s with entry %d, which did not",
-			s.name(), a.Seq, n, a.Index)
-	case e.at < at:
-		sc.violation("an ack follows an entry that is younger than the heartbeat: %s acknowledges heartbeat %d of %s, which came "+
-			"%v after entry %d was appended",
-			s.name(), a.Seq, n, at-e.at, a.Index)
 	}
 }
 

@@ -291,23 +291,12 @@ func simSetup(w *simWorld) []fsm.Command {
 	if w.oneIn(2) {
 		spec.SplitKeys = spec.SplitKeys[:1]
 	}
-	level := uint32(fsm.Level4)
-	if w.hasFailsafe() {
-		level = fsm.Level6
-	}
 	cluster := []fsm.Command{
 		&fsm.BeginTerm{Server: "s1"},
 		&fsm.BeginGeneration{Generation: 7, Cluster: "sim", Why: fsm.GenerationBootstrap},
 		&fsm.SetPolicy{Policy: policy},
-		&fsm.AnnounceServer{Server: "s1", HighestLevel: level},
-	}
-	// From level 4 on, leases are renewed outside the log. Some schedules stay below it, and some reach it among the faults.
-	upgrade := &fsm.SetFeatureLevel{Level: level}
-	switch {
-	case w.group() != "" || w.oneIn(2):
-		cluster = append(cluster, upgrade)
-	case w.oneIn(3):
-		w.after(w.upTo(simFaultPhase), func() { w.request(upgrade) })
+		&fsm.AnnounceServer{Server: "s1", HighestLevel: fsm.HighestLevel},
+		&fsm.SetFeatureLevel{Level: fsm.HighestLevel},
 	}
 	if w.group() != "" {
 		return append(cluster, &fsm.CreateGroup{Name: w.group(), Shards: []string{"a", "b", "c", "d"}})

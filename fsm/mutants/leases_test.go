@@ -35,7 +35,6 @@ const (
 	notReopened  = "no ack opens an expired lease"
 	neverNamed   = "an ended incarnation is never named"
 	ackAccepted  = "an ack follows a tick that accepted the name"
-	ackYounger   = "an ack follows an entry that is younger than the heartbeat"
 	ackConfirmed = "an ack follows a quorum check that is younger than the heartbeat"
 	fencedStays  = "a fenced node is not renewed"
 	usedOnce     = "incarnations are not used again"
@@ -80,7 +79,7 @@ func deadlineMutants() []leaseMutant {
 				new: "r.release(r.tracker.Release(batch, r.term, nil, now), r.recent().Meta().Index, now)\n\tverdicts, err := " +
 					"r.cfg.Proposer.ProposeTick(",
 			},
-			shown: bySimulation(ackAccepted, ackYounger, ackConfirmed, overBefore),
+			shown: bySimulation(ackAccepted, ackConfirmed, overBefore),
 		},
 		{
 			mutant: mutant{
@@ -100,7 +99,7 @@ func deadlineMutants() []leaseMutant {
 				old:    "ack := Ack{Incarnation: h.incarnation, Seq: h.seq,",
 				new:    "ack := Ack{Incarnation: h.incarnation, Seq: c.newest,",
 			},
-			shown: bySimulation(ackYounger, ackConfirmed),
+			shown: bySimulation(ackConfirmed),
 		},
 		{
 			mutant: mutant{

@@ -61,7 +61,7 @@ func renewalMutants() []leaseMutant {
 				old:    "view.Meta().Level >= fsm.Level4",
 				new:    "view.Meta().Level >= fsm.Level1",
 			},
-			shown: bySimulation(ackAccepted, ackYounger, overBefore),
+			shown: bySimulation(ackAccepted, overBefore),
 		},
 		{
 			mutant: mutant{

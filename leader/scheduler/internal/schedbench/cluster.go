@@ -21,8 +21,8 @@ func newCluster() *cluster {
 	c := &cluster{state: fsm.New(), loads: newLoads()}
 	c.must(&fsm.BeginTerm{Server: "s1"})
 	c.must(&fsm.BeginGeneration{Generation: 1, Cluster: "bench", Why: fsm.GenerationBootstrap})
-	c.must(&fsm.AnnounceServer{Server: "s1", Address: "s1:1", HighestLevel: fsm.Level4})
-	c.must(&fsm.SetFeatureLevel{Level: fsm.Level4})
+	c.must(&fsm.AnnounceServer{Server: "s1", Address: "s1:1", HighestLevel: fsm.HighestLevel})
+	c.must(&fsm.SetFeatureLevel{Level: fsm.HighestLevel})
 	c.must(&fsm.Tick{})
 	return c
 }
