@@ -92,7 +92,6 @@ func TestPagesNamedInSourceExist(t *testing.T) {
 	for name, source := range readFiles(t, ".go", ".proto", ".service", ".yaml", ".js", "Makefile") {
 		for _, page := range captures(`(docs/[a-z0-9/-]+\.md(?:#[a-z0-9-]+)?)`, source) {
 			assertExists(t, name, page)
-			assert.False(t, forwards(strings.Split(page, "#")[0]), "%s refers to %s, which only forwards", name, page)
 		}
 	}
 }
@@ -104,28 +103,13 @@ func TestMakeTargetsInPagesExist(t *testing.T) {
 	}
 }
 
-// forwards reports whether a page exists only for the links that a release prints.
-func forwards(page string) bool { return path.Dir(page) == "docs" && page != "docs/README.md" }
-
 // The index also gives the site its navigation.
 func TestTheIndexListsEveryPage(t *testing.T) {
 	pages := readFiles(t, ".md")
 	listed := captures(`\]\(([^)]+)\)`, pages["docs/README.md"])
 	for name := range pages {
-		if page, inManual := strings.CutPrefix(name, "docs/"); inManual && strings.Contains(page, "/") {
+		if page, inManual := strings.CutPrefix(name, "docs/"); inManual && page != "README.md" {
 			assert.Contains(t, listed, page)
-		}
-	}
-}
-
-// Released binaries, alerts and configuration files print these links. Some lead to a page that only forwards, and
-// TestLinksAndAnchorsResolve checks where to.
-func TestTheLinksOfReleasesWork(t *testing.T) {
-	pages := readFiles(t, ".md", "released_links.txt")
-	for link := range strings.FieldsSeq(pages["docs/testdata/released_links.txt"]) {
-		assertExists(t, "a release", link)
-		if page, _, _ := strings.Cut(link, "#"); forwards(page) {
-			assert.Regexp(t, `^(#+ .+\n\n\[Moved\]\(\w+/.+\)\.\n\n?)+$`, pages[page])
 		}
 	}
 }

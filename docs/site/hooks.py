@@ -24,7 +24,7 @@ def on_config(config: MkDocsConfig) -> None:
 
 def on_files(files: Files, config: MkDocsConfig) -> Files:
     """Leaves out the tests and this configuration."""
-    return Files([f for f in files if not re.match(r"site/|testdata/|\w+\.go$", f.src_uri)])
+    return Files([f for f in files if not re.match(r"site/|\w+\.go$", f.src_uri)])
 
 
 def on_page_markdown(markdown: str, page: Page, config: MkDocsConfig, files: Files) -> str:
