@@ -208,7 +208,7 @@ var catalog = []section{
 		},
 		{
 			"SOURCE_INSTALL_OUTDATED",
-			"The event triggers are those of release 0.1.0 or 0.2.0. The changefeed stops at their next schema change.",
+			"The event triggers are outdated. The changefeed stops at their next schema change.",
 			"[Install them again](replication/source.md#upgrade-the-event-triggers).",
 		},
 		{
@@ -463,7 +463,7 @@ var catalog = []section{
 		{
 			"SHARD_ERRORS_CAUGHT",
 			"A Python worker warns of a shard that still works: transactions keep outlasting their idle timeout, or a session's " +
-				"`after_commit` listeners may have seen a later state. Release 0.5.0 also reports errors that a handler has caught.",
+				"`after_commit` listeners may have seen a later state.",
 			"Do what the message says.",
 		},
 		{"SHARD_FAILING", "A shard keeps failing, and is retried every few seconds.", "Fix the error that `weir group shards` shows."},
