@@ -11,7 +11,17 @@ import (
 	"github.com/weir-project/weir/internal/rpc/apierror"
 )
 
-// Health shows two kinds of findings from here: the differences that are reported, and rounds that keep failing.
+// A round can find many differences, and most of them need no attention: they are lag, or Weir is about to repair them. Health must
+// show the others, and say whether the user has to act. This file turns what the leader remembers of a changefeed into such findings.
+// It uses these terms:
+//
+//   - A suspect is a difference that the latest round has found (state.go). It gets a finding only once judge has marked it as reported.
+//   - A doubt is about a replica that someone else has replaced or rewritten, so that its rows may be wrong. A verification settles it
+//     (doubts.go).
+//   - A doubt's obstacle is the reason why its last verification came to no verdict.
+//
+// A finding needs action unless Weir is still working on it. Rounds that keep failing are a finding too, because health would otherwise
+// stay ok while nothing is compared.
 
 const (
 	// failurePatienceMS is how long rounds may fail before health is degraded, because differences would go unnoticed.
@@ -20,9 +30,20 @@ const (
 	maxFindings = 100
 )
 
-// findings takes the result of a round.
-func (s *feedState) findings(nowMS int64, outcome *Outcome, err error) (findings []inspection.Finding) {
+// noteResult records how a round has ended. Only a failure of the agent's task counts against the changefeed.
+func (s *feedState) noteResult(nowMS int64, err error) {
+	s.failure, _ = errors.AsType[*apierror.TaskError](err)
+	if s.failure == nil {
+		s.failingSinceMS = 0
+		return
+	}
+	s.failingSinceMS = cmp.Or(s.failingSinceMS, nowMS)
+}
+
+// findings returns what health shows after a round, with the oldest difference first.
+func (s *feedState) findings(nowMS int64, outcome *Outcome) (findings []inspection.Finding) {
 	for _, d := range s.suspects {
+		// A doubt is left out while its table has another difference, which the user has to repair first.
 		if d.reported && !awaitsUser(d.CatalogDifference, outcome.Reported) {
 			findings = append(findings, s.finding(d, nowMS))
 		}
@@ -31,13 +52,13 @@ func (s *feedState) findings(nowMS int64, outcome *Outcome, err error) (findings
 		return cmp.Or(cmp.Compare(a.SinceMS, b.SinceMS), cmp.Compare(a.Table.String(), b.Table.String()), cmp.Compare(a.Reason, b.Reason))
 	})
 	findings = findings[:min(len(findings), maxFindings)]
-	if f, found := s.noteFailure(nowMS, err); found {
-		findings = append(findings, f)
+	if s.failure != nil && nowMS-s.failingSinceMS >= failurePatienceMS {
+		findings = append(findings, s.failureFinding())
 	}
 	return findings
 }
 
-// finding describes a reported difference. It needs action unless Weir is still working on it.
+// finding describes a reported difference.
 func (s *feedState) finding(d *suspect, nowMS int64) inspection.Finding {
 	obstacle := s.doubts.obstacle(fsm.TableID(d.GetTableId()))
 	f := inspection.Finding{
@@ -54,16 +75,9 @@ func (s *feedState) finding(d *suspect, nowMS int64) inspection.Finding {
 	return f
 }
 
-// noteFailure records whether an agent has failed the round's task, and returns a finding if that has gone on for too long.
-func (s *feedState) noteFailure(nowMS int64, err error) (inspection.Finding, bool) {
-	failure, failed := errors.AsType[*apierror.TaskError](err)
-	if !failed {
-		s.failingSinceMS = 0
-		return inspection.Finding{}, false
-	}
-	s.failingSinceMS = cmp.Or(s.failingSinceMS, nowMS)
+func (s *feedState) failureFinding() inspection.Finding {
 	return inspection.Finding{
-		Reason: inspection.ReasonNotReconciled, NeedsAction: true, SinceMS: s.failingSinceMS, Detail: failure.Error(),
+		Reason: inspection.ReasonNotReconciled, NeedsAction: true, SinceMS: s.failingSinceMS, Detail: s.failure.Error(),
 		NextStep: "Check that the agents can read the catalogs of the source and the sink.",
-	}, nowMS-s.failingSinceMS >= failurePatienceMS
+	}
 }

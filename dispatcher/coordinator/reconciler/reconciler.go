@@ -194,7 +194,9 @@ func (r *Reconciler) Round(ctx context.Context, id fsm.ChangefeedID) (Outcome, e
 	current := &round{Reconciler: r, state: state, view: view, feed: feed, outcome: Outcome{view: view}}
 	err = current.run(ctx)
 	if !errors.Is(err, taskboard.ErrObsolete) && ctx.Err() == nil {
-		findings := state.findings(r.host.Wall(), &current.outcome, err)
+		nowMS := r.host.Wall()
+		state.noteResult(nowMS, err)
+		findings := state.findings(nowMS, &current.outcome)
 		r.observer.ObserveTables(feed, findings)
 		if len(findings) > 0 || state.refutesStored() {
 			err = cmp.Or(err, current.storeFindings(ctx, findings))

@@ -32,7 +32,7 @@ func (r *rounds) judge(d *weirv1.CatalogDifference, watermark, asOf uint64) bool
 	return len(current.judge(r.nowMS)) > 0
 }
 
-func (r *rounds) findings() []inspection.Finding { return r.state.findings(r.nowMS, &Outcome{}, nil) }
+func (r *rounds) findings() []inspection.Finding { return r.state.findings(r.nowMS, &Outcome{}) }
 
 func difference(action weirv1.CatalogAction, version, changedAt uint64) *weirv1.CatalogDifference {
 	return &weirv1.CatalogDifference{Action: action, TableId: 1, Reason: "SCHEMA_MISMATCH", Version: version, ChangedAt: changedAt}
@@ -67,11 +67,15 @@ func TestWhatCannotBeRepairedIsReportedUntilItIsGone(t *testing.T) {
 
 func TestRoundsThatKeepFailingAreReported(t *testing.T) {
 	r, failure := newRounds(), &apierror.TaskError{Failure: &weirv1.TaskFailure{Reason: "SINK_DENIED"}}
-	require.Empty(t, r.state.findings(1, &Outcome{}, failure))
-	findings := r.state.findings(1+failurePatienceMS, &Outcome{}, failure)
+	r.state.noteResult(r.nowMS, failure)
+	require.Empty(t, r.findings())
+	r.nowMS += failurePatienceMS
+	r.state.noteResult(r.nowMS, failure)
+	findings := r.findings()
 	require.Len(t, findings, 1)
 	require.Equal(t, inspection.ReasonNotReconciled, findings[0].Reason)
-	require.Empty(t, r.state.findings(2+failurePatienceMS, &Outcome{}, nil))
+	r.state.noteResult(r.nowMS, nil)
+	require.Empty(t, r.findings())
 }
 
 func TestStoredFindingsLastUntilANewLeaderKnowsBetter(t *testing.T) {

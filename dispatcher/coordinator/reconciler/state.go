@@ -3,6 +3,7 @@ package reconciler
 import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/rpc/apierror"
 )
 
 // A round compares the source's catalog with the changefeed's tables. A difference alone proves nothing, because the schema change that
@@ -36,7 +37,8 @@ type feedState struct {
 	suspects map[subject]*suspect
 	// repairs counts the repairs of each subject since its table was last found in order.
 	repairs map[subject]int
-	// failingSinceMS is zero unless the latest round has failed.
+	// failure is that of the latest round, and failingSinceMS when the rounds began to fail. Both are zero unless that round has failed.
+	failure        *apierror.TaskError
 	failingSinceMS int64
 	// compared is set once a round of this epoch has had a result.
 	compared bool
@@ -81,7 +83,7 @@ type suspect struct {
 // follow discards what is known about another term, run, source or sink.
 func (s *feedState) follow(view *fsm.View, feed fsm.Changefeed) {
 	if now := (epoch{view.Meta().Term, feed.Run, feed.Source, feed.Sink}); now != s.epoch {
-		s.epoch, s.failingSinceMS, s.compared = now, 0, false
+		s.epoch, s.failure, s.failingSinceMS, s.compared = now, nil, 0, false
 		s.checked, s.suspects, s.repairs = map[fsm.TableID]uint64{}, map[subject]*suspect{}, map[subject]int{}
 		s.doubts.update(nil, 0)
 	}
