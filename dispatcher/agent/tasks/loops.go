@@ -17,29 +17,29 @@ import (
 	"github.com/weir-project/weir/internal/base/shellword"
 )
 
+// A changefeed must not write, directly or through other changefeeds, to the database that it reads. If its sink is its source, its first
+// copy empties the source's tables. If other changefeeds lead from its sink back to its source, each change circulates forever.
+//
+// The check treats the changefeeds as the edges, or links, of a graph whose nodes are databases. URIs do not identify those nodes, since
+// one database can have many addresses, so it has to ask the databases. It searches depth first from the checked changefeed's sink:
+//
+//  1. If the current sink is the first source, the path is a cycle. A cycle of one link means that the sink is the source.
+//  2. Otherwise the path continues with each changefeed that reads the current sink, provided that some table, existing or new, would
+//     be carried by every changefeed of the longer path.
+//
+// Two databases may thus replicate to each other as long as no table can go both ways. A database that does not respond ends its branch
+// of the search, and the check then reports either that database or that it is incomplete. foreign.go covers a changefeed of another cluster.
+
 // ReasonCycle rejects a changefeed whose changes other changefeeds would carry back to its source.
 const ReasonCycle = "CHANGEFEED_CYCLE"
 
 // checkLoops reports a sink that is the source, and a cycle of changefeeds. It returns true if it found the former.
 func (c *check) checkLoops(ctx context.Context, sinkUnreachable, sinkDenied bool) (isSource bool) {
-	task := c.task
-	if c.purpose == 0 || !feeduri.CanLoop(task.GetSource(), task.GetSink()) {
+	if c.purpose == 0 || !feeduri.CanLoop(c.task.GetSource(), c.task.GetSink()) {
 		return false
 	}
-	added := c.specs
-	if task.GetKind() == weirv1.TaskKind_TASK_KIND_CHECK_SOURCE || c.sourceFailed { // no tables have been selected
-		added = task.GetTables()
-	}
-	own := newLink("", task.GetSource(), task.GetSink(), slices.Concat(namesOf(task.GetExisting()), namesOf(added)))
-	own.patterns = c.patterns()
-	search := cycleSearch{databases: &liveDatabases{skipSink: sinkUnreachable, skipSource: c.sourceFailed, own: own}}
-	for _, o := range task.GetPreflight().GetOthers() {
-		if feeduri.CanLoop(o.GetSource(), o.GetSink()) {
-			other := newLink(o.GetName(), o.GetSource(), o.GetSink(), namesOf(o.GetTables()))
-			other.slot, other.creating, other.patterns = o.GetSlot(), o.GetCreating(), o.GetPatterns()
-			search.others = append(search.others, other)
-		}
-	}
+	own := c.ownLink()
+	search := cycleSearch{databases: &liveDatabases{skipSink: sinkUnreachable, skipSource: c.sourceFailed, own: own}, others: c.otherLinks()}
 	cycle := search.extend(ctx, []*link{own})
 	if cycle == nil {
 		search.note(c.checkForeignReverse(ctx, own, search.databases))
@@ -55,9 +55,7 @@ func (c *check) checkLoops(ctx context.Context, sinkUnreachable, sinkDenied bool
 		return true
 	case len(cycle) > 1:
 		p := cycleProblem(cycle)
-		// A cycle that only new tables could close is broken by making its changefeeds ignore new tables, one update at a
-		// time. The cycle may still exist after the first of those updates, so it must not reject that update.
-		p.Warning = c.purpose == toUpdate && task.GetTables() == nil && !feeduri.AcceptsNewTables(own.source) && !shareTable(cycle)
+		p.Warning = c.helpsToBreak(cycle)
 		c.problems = append(c.problems, p)
 	case search.failure != nil && !sinkDenied: // otherwise the cause has been reported
 		c.warn(preflight.Problem{
@@ -69,11 +67,44 @@ func (c *check) checkLoops(ctx context.Context, sinkUnreachable, sinkDenied bool
 	return false
 }
 
+// ownLink returns the checked changefeed as it will be after the request.
+func (c *check) ownLink() *link {
+	task, added := c.task, c.specs
+	if task.GetKind() == weirv1.TaskKind_TASK_KIND_CHECK_SOURCE || c.sourceFailed { // no tables have been selected
+		added = task.GetTables()
+	}
+	own := newLink("", task.GetSource(), task.GetSink(), slices.Concat(namesOf(task.GetExisting()), namesOf(added)))
+	own.patterns = c.patterns()
+	return own
+}
+
+// otherLinks returns the cluster's other changefeeds that could be part of a cycle.
+func (c *check) otherLinks() (links []*link) {
+	for _, o := range c.task.GetPreflight().GetOthers() {
+		if feeduri.CanLoop(o.GetSource(), o.GetSink()) {
+			other := newLink(o.GetName(), o.GetSource(), o.GetSink(), namesOf(o.GetTables()))
+			other.slot, other.creating, other.patterns = o.GetSlot(), o.GetCreating(), o.GetPatterns()
+			links = append(links, other)
+		}
+	}
+	return links
+}
+
+// helpsToBreak reports whether the request is a step toward breaking the cycle, and must therefore not be rejected because of it. A cycle
+// that only new tables could close is broken by making its changefeeds ignore new tables, one update at a time. It may still exist after
+// the first of those updates.
+func (c *check) helpsToBreak(cycle []*link) bool {
+	updatesOnlyURIs := c.purpose == toUpdate && c.task.GetTables() == nil
+	ignoresNewTables := !feeduri.AcceptsNewTables(c.task.GetSource())
+	return updatesOnlyURIs && ignoresNewTables && !shareTable(cycle)
+}
+
 // patterns returns those that the changefeed will have after the request, or nil if every new table may join it. Exclusions that
 // the request adds are left out, so the result may allow more tables than will join, but never fewer.
 func (c *check) patterns() *weirv1.TablePatterns {
 	stored := c.task.GetPreflight().GetPatterns()
-	if stored == nil || (len(stored.GetInclude()) == 0 && len(c.task.GetExisting()) > 0) {
+	existsWithoutPattern := len(stored.GetInclude()) == 0 && len(c.task.GetExisting()) > 0
+	if stored == nil || existsWithoutPattern {
 		return nil
 	}
 	include := stored.GetInclude()
@@ -82,7 +113,8 @@ func (c *check) patterns() *weirv1.TablePatterns {
 	}
 	onlyExcludes := len(c.task.GetTables()) == 0 && feeduri.ExcludesTables(c.task.GetSource())
 	asksForAll := onlyExcludes || !fsm.NamesSelectOnlyThemselves(c.task.GetSource())
-	if c.purpose == toCreate && asksForAll && len(feeduri.WithoutNoPattern(include)) == 0 {
+	createdWithoutPattern := c.purpose == toCreate && len(feeduri.WithoutNoPattern(include)) == 0
+	if createdWithoutPattern && asksForAll {
 		return nil
 	}
 	return &weirv1.TablePatterns{Include: include, Exclude: stored.GetExclude()}
@@ -129,6 +161,12 @@ func carried(path []*link) (tables []dispatcher.TableName, anyNew bool) {
 		}
 	}
 	return tables, true
+}
+
+// carriesAnything reports whether some table, existing or new, would pass through every changefeed of a path.
+func carriesAnything(path []*link) bool {
+	tables, anyNew := carried(path)
+	return len(tables) > 0 || anyNew
 }
 
 // sharesNewTables reports whether some new table could join both changefeeds.
@@ -191,16 +229,7 @@ type databases interface {
 	slots(ctx context.Context, sink string) ([]string, error)
 }
 
-// cycleSearch looks for a cycle of changefeeds, in which a change would circulate forever.
-//
-// The changefeeds are the edges of a graph whose nodes are databases. URIs do not identify those nodes, since one database
-// can have many addresses, so the search has to ask the databases. It goes depth first from the checked changefeed's sink:
-//
-//  1. If the current sink is the first source, the path is a cycle.
-//  2. Otherwise the path continues with each changefeed that reads the current sink, provided that some table, existing or new, would
-//     be carried by every changefeed of the longer path.
-//
-// A database that does not respond ends its branch. The check then warns that it is incomplete.
+// cycleSearch is the search that the top of this file describes.
 type cycleSearch struct {
 	databases databases
 	others    []*link
@@ -218,7 +247,7 @@ func (s *cycleSearch) extend(ctx context.Context, path []*link) []*link {
 	listed := false
 	for _, next := range s.others {
 		longer := append(slices.Clone(path), next)
-		if tables, anyNew := carried(longer); slices.Contains(path, next) || (len(tables) == 0 && !anyNew) {
+		if slices.Contains(path, next) || !carriesAnything(longer) {
 			continue
 		}
 		if !listed {
@@ -264,7 +293,8 @@ func sameAddress(a, b string) bool {
 		_, place, _ = strings.Cut(place, "://")
 		return place[strings.LastIndexByte(place, '@')+1:]
 	}
-	return address(a) == address(b) && !strings.HasPrefix(address(a), "/") && !strings.Contains(address(a), ",")
+	namesOneHost := !strings.HasPrefix(address(a), "/") && !strings.Contains(address(a), ",")
+	return namesOneHost && address(a) == address(b)
 }
 
 // liveDatabases connects to the databases, except to those of the checked changefeed that are known to be unavailable. That
@@ -274,8 +304,11 @@ type liveDatabases struct {
 	skipSink, skipSource bool
 }
 
+func (d *liveDatabases) skipsSink(uri string) bool   { return d.skipSink && uri == d.own.sink }
+func (d *liveDatabases) skipsSource(uri string) bool { return d.skipSource && uri == d.own.source }
+
 func (d *liveDatabases) same(ctx context.Context, sink, source string) (bool, error) {
-	if (d.skipSink && sink == d.own.sink) || (d.skipSource && source == d.own.source) {
+	if d.skipsSink(sink) || d.skipsSource(source) {
 		return false, nil
 	}
 	ctx, cancel := checkContext(ctx)
@@ -284,7 +317,7 @@ func (d *liveDatabases) same(ctx context.Context, sink, source string) (bool, er
 }
 
 func (d *liveDatabases) slots(ctx context.Context, sink string) ([]string, error) {
-	if d.skipSink && sink == d.own.sink {
+	if d.skipsSink(sink) {
 		return nil, nil
 	}
 	ctx, cancel := checkContext(ctx)
