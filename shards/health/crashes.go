@@ -48,6 +48,9 @@ func (e *Evaluator) isolationExplains(c *census) bool {
 	return shard.Named || (t.count == 1 && shard.Suspect && !e.crashesGoOnWithout(t))
 }
 
+// crashingMS is how long after a crash the next one of a crash loop is expected, besides the life of the worker. maxCrashingMS limits that sum.
+const crashingMS, maxCrashingMS = 30_000, 50_000
+
 func (e *Evaluator) inCrashLoop() bool {
 	c := e.crashSeries()
 	return c.Count >= crashpolicy.Repeated && e.meta.TimeMS-c.LastMS <= min(c.LifeMS+crashingMS, maxCrashingMS)

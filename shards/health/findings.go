@@ -11,91 +11,139 @@ import (
 	"github.com/weir-project/weir/internal/base/errorcodes"
 )
 
-// A problem that can end by itself needs a person once it has lasted for patienceMS, or for longPatienceMS if the shards work
-// meanwhile. The history of a shard that fails often may not reach back that far, so patienceFailures quick ones in a row count too.
+// A group can have several problems at once, and one cause can look like several: a release that crashes its workers also gets healthy
+// shards isolated. Users act on the first finding, and are alerted by those that need action. This file therefore makes two decisions,
+// one after the other:
+//
+//  1. The order. problems lists what is wrong, from the census of the shards (shards.go). Shards without an owner come first, then those
+//     that have another problem, and last what only slows the group down.
+//  2. The escalation. Most problems can end by themselves, so each has a patience. It needs action only once it has lasted that long.
+//
+// The first finding must not blame a shard that may be healthy. docs/reference/thresholds.md lists the patience of each reason code.
+
+// The patience of problems.
 const (
-	patienceMS       = 60_000
-	longPatienceMS   = 600_000
-	patienceFailures = 16
+	// neverByAge is for a problem whose finding says by itself whether it needs action.
+	neverByAge = 0
 	// joiningMS covers the start of a group's first worker, which creates the group before it registers.
 	joiningMS = 2_000
-	// crashingMS is how long after a crash the next one of a crash loop is expected, besides the life of the worker.
-	crashingMS    = 30_000
-	maxCrashingMS = 50_000
-	// suspicionMS exceeds the interval between the probes of a suspect. A standby gets no probes, and may have been repaired.
-	suspicionMS = 45_000
+	// patienceMS applies to most problems, and longPatienceMS to those during which the shards work.
+	patienceMS     = 60_000
+	longPatienceMS = 600_000
+	// The history of a shard that fails often may not reach back as far as its patience, so this many quick failures in a row count too.
+	patienceFailures = 16
 )
 
+// problem is a finding before its escalation.
+type problem struct {
+	Finding
+
+	patienceMS uint64
+}
+
 // findings describes a group's problems. A group's name never needs quoting in a command.
-func (e *Evaluator) findings(c *census) []Finding {
+func (e *Evaluator) findings(c *census) (all []Finding) {
 	if e.group.Status == fsm.ChangefeedIsPaused {
 		return []Finding{e.paused()}
 	}
-	var all []Finding
-	add := func(f Finding, escalateAfterMS uint64) { all = append(all, e.escalate(f, escalateAfterMS)) }
-	available := e.countWorkers(func(w *worker) bool { return !w.Draining }) > 0
+	for _, p := range e.problems(c) {
+		all = append(all, e.escalate(p.Finding, p.patienceMS))
+	}
+	return all
+}
+
+// problems returns the most important first.
+func (e *Evaluator) problems(c *census) []problem {
+	crashesFirst, crashesLater := e.crashProblem(c)
+	return slices.Concat(e.ownerProblem(c), crashesFirst, e.shardProblems(c), e.serviceProblems(), crashesLater, e.minorProblems())
+}
+
+// ownerProblem reports the shards that wait for a worker.
+func (e *Evaluator) ownerProblem(c *census) []problem {
+	anyTakesShards := e.countWorkers(func(w *worker) bool { return !w.Draining }) > 0
 	switch waiting := c.unowned.count + c.failing.count + c.quarantined; {
-	case waiting > 0 && !available:
-		add(e.noWorker(c, waiting), joiningMS)
+	case waiting > 0 && !anyTakesShards:
+		return []problem{{e.noWorker(c, waiting), joiningMS}}
 	case c.unowned.count > 0:
-		add(e.unowned(c), patienceMS)
+		return []problem{{e.unowned(c), patienceMS}}
+	default:
+		return nil
 	}
-	// Users act on the first and most severe finding, which must not blame a shard that may be healthy.
+}
+
+// crashProblem reports workers that keep crashing, in at most one of its results. That problem normally comes after those of the shards,
+// one of which is its likely cause. It comes first if shards are isolated that may be healthy.
+func (e *Evaluator) crashProblem(c *census) (first, later []problem) {
 	crashing, isCrashing := e.crashingWorkers(c)
-	doubtsIsolation := isCrashing && c.isolated.count > 0 && !e.isolationExplains(c)
-	if doubtsIsolation {
+	isolatedMayBeHealthy := c.isolated.count > 0 && !e.isolationExplains(c)
+	switch {
+	case isCrashing && isolatedMayBeHealthy:
 		crashing.SinceMS = min(crashing.SinceMS, c.isolated.sinceMS)
-		add(crashing, patienceMS)
+		return []problem{{crashing, patienceMS}}, nil
+	case isCrashing:
+		return nil, []problem{{crashing, c.crashPatienceMS()}}
+	case c.isMost(&c.isolated):
+		return nil, []problem{{e.mostIsolated(&c.isolated), longPatienceMS}}
+	case c.struck.count > 0:
+		return nil, []problem{{e.struck(&c.struck, e.crashAdvice(c.struck.row)+" "+e.parkingAdvice(c)), c.crashPatienceMS()}}
+	default:
+		return nil, nil
 	}
-	for _, problem := range []struct {
-		shards          *tally
-		describe        func(*census) Finding
-		escalateAfterMS uint64
+}
+
+// shardProblems has one problem for each condition that any shard is in.
+func (e *Evaluator) shardProblems(c *census) (found []problem) {
+	for _, condition := range []struct {
+		shards     *tally
+		describe   func(*census) Finding
+		patienceMS uint64
 	}{
 		{&c.excess, e.excess, patienceMS},
-		{&c.parked, e.parked, 0},
+		{&c.parked, e.parked, neverByAge},
 		{&c.isolated, e.isolated, patienceMS},
 		{&c.failing, e.failing, patienceMS},
 		{&c.stalled, e.stalled, patienceMS},
 		{&c.restarting, e.restarting, restartPatienceMS(&c.restarting)},
 		{&c.catching, e.catching, longPatienceMS},
 	} {
-		if problem.shards.count > 0 {
-			f := problem.describe(c)
-			f.Shard = problem.shards.table.Name
-			add(f, problem.escalateAfterMS)
+		if condition.shards.count > 0 {
+			f := condition.describe(c)
+			f.Shard = condition.shards.table.Name
+			found = append(found, problem{f, condition.patienceMS})
 		}
 	}
-	for _, f := range e.unserved() {
-		add(f, patienceMS)
-	}
-	switch {
-	case doubtsIsolation:
-	case isCrashing:
-		add(crashing, c.crashPatienceMS())
-	case c.isMost(&c.isolated):
-		add(e.mostIsolated(&c.isolated), longPatienceMS)
-	case c.struck.count > 0:
-		add(e.struck(&c.struck, e.crashAdvice(c.struck.row)+" "+e.parkingAdvice(c)), c.crashPatienceMS())
-	}
-	if f, found := e.failingWarmUps(); found {
-		add(f, longPatienceMS)
-	}
-	if f, found := e.waitingResize(); found {
-		add(f, longPatienceMS)
-	}
-	if f, found := e.suspectWorkers(); found {
-		add(f, 0)
-	}
-	return all
+	return found
 }
 
-// escalate makes a finding require action once it has lasted for afterMS, unless that is zero.
+// serviceProblems reports the workers that do not serve their callers.
+func (e *Evaluator) serviceProblems() (found []problem) {
+	for _, f := range e.unserved() {
+		found = append(found, problem{f, patienceMS})
+	}
+	return found
+}
+
+// minorProblems reports what stops no shard.
+func (e *Evaluator) minorProblems() (found []problem) {
+	if f, ok := e.failingWarmUps(); ok {
+		found = append(found, problem{f, longPatienceMS})
+	}
+	if f, ok := e.waitingResize(); ok {
+		found = append(found, problem{f, longPatienceMS})
+	}
+	if f, ok := e.suspectWorkers(); ok {
+		found = append(found, problem{f, neverByAge})
+	}
+	return found
+}
+
+// escalate makes a finding need action once it has lasted for afterMS. The history may know of an earlier beginning than the state does.
 func (e *Evaluator) escalate(f Finding, afterMS uint64) Finding {
 	if open, recorded := e.openFor(f.Reason); recorded {
 		f.SinceMS = min(f.SinceMS, e.before(open))
 	}
-	f.NeedsAction = f.NeedsAction || (afterMS > 0 && e.meta.TimeMS-f.SinceMS >= afterMS)
+	isOverdue := afterMS != neverByAge && e.meta.TimeMS-f.SinceMS >= afterMS
+	f.NeedsAction = f.NeedsAction || isOverdue
 	return f
 }
 
@@ -107,10 +155,10 @@ func (e *Evaluator) paused() Finding {
 	}
 }
 
-// restartPatienceMS returns zero unless one shard keeps restarting. In a large group, some shard has always just had two rare errors.
+// restartPatienceMS sets a limit only if one shard keeps restarting. In a large group, some shard has always just had two rare errors.
 func restartPatienceMS(t *tally) uint64 {
 	if t.row.Failures < patienceFailures {
-		return 0
+		return neverByAge
 	}
 	return longPatienceMS
 }
@@ -252,6 +300,9 @@ func stallAdvice(reason string) string {
 		return "Remove that cause. The shards then continue by themselves."
 	}
 }
+
+// suspicionMS exceeds the interval between the probes of a suspect. A standby gets no probes, and may have been repaired.
+const suspicionMS = 45_000
 
 // suspectWorkers reports the live workers that the scheduler avoids. If it suspects them all, nothing sets one apart.
 func (e *Evaluator) suspectWorkers() (Finding, bool) {
