@@ -1,8 +1,16 @@
-// Package leader implements the leader's side of the node sessions, and the loops with which the Raft leader manages nodes. It
-// is a part of the server, and is importable only for compatibility.
+// Package leader implements the leader's side of the node sessions, and the loops with which the Raft leader manages nodes. It is a part
+// of the server, and is not meant for users.
 //
-// The package must not depend on gRPC or Raft. It reads the applied state through a [Viewer], and changes it through a
-// [Proposer]. Everything else that it knows comes from the nodes' heartbeats, so a new leader can rebuild it.
+// The state machine decides who owns what, but it has no clock and sends no messages. Something has to tell it that time has passed or
+// that a node has fallen silent, and has to tell the nodes what it has decided. The leader does both, and can be replaced at any moment,
+// in the middle of any of this work.
+//
+// The leader therefore keeps no plan that a successor would need. Its loops compare the applied state with what the nodes report, and
+// propose a command or send an order to close the difference. Whatever is lost on the way is derived and sent again. A proposal that comes
+// too late does no harm, because Apply checks it against the state of that moment. Everything else that the leader knows comes from the
+// nodes' heartbeats, so a new leader can rebuild it.
+//
+// The package reads the state through a [Viewer], and changes it through a [Proposer]. It must not depend on gRPC or Raft.
 //
 // A [Leader] lasts as long as its process, and each call to [Leader.Run] serves one leader term. During a term the leader:
 //

@@ -1,14 +1,21 @@
-// Package raftnode runs the state machine on hashicorp/raft. It is a part of the server that is not meant for users, and is
-// importable for compatibility only.
+// Package raftnode runs the state machine on hashicorp/raft. It is a part of the server, and is not meant for users.
 //
-// It provides the log and snapshot stores, the transport between servers, bootstrap and identity, membership, leadership,
-// group commit, linearizable reads, and the checks that stop a failing, damaged or diverged server. It must not depend on gRPC
-// or on the scheduling of nodes and dispatchers. It proposes only commands that concern terms, generations, servers and feature
-// levels.
+// The library gives all servers the same log, but Weir needs more than that. A caller must learn whether a failed command may still be
+// applied. A read or a lease renewal must not come from a deposed leader, which can still take itself for the leader. And Raft assumes
+// that a server reads back what it has stored and that equal logs give equal states, which a damaged disk or a bug makes false.
 //
-// [Node.Propose] queues commands, batches them into log entries and returns their verdicts once they are applied.
-// [Node.Read] joins the next round of readers, which share one quorum check and one view. Every [Error] states whether
-// the command may have been proposed; the sentinel errors of hashicorp/raft never leave the package.
+// A [Node] closes these gaps from the outside. It gives the unmodified library its own stores, transport and state machine, and so sees
+// every entry and every message. The rest of Weir sees only commands, verdicts and immutable views of the state:
+//
+//   - [Node.Propose] queues commands, batches them into log entries and returns their verdicts once they are applied (propose.go,
+//     machine.go). Every [Error] states whether the command may have been proposed; the library's sentinel errors never leave the package.
+//   - [Node.Read] joins the next round of readers, which share one quorum check and one view (readgate.go, quorum.go).
+//   - A server verifies what it has stored, and compares its state hash with the others'. If its data is damaged or its state has
+//     diverged, it repairs itself from the leader or stops (verify.go, statecheck.go, repair.go).
+//
+// The package also founds and restores clusters, and changes their membership; docs/internals/servers.md describes that. It must not
+// depend on gRPC or on the scheduling of nodes and dispatchers. It proposes only commands that concern terms, generations, servers and
+// feature levels.
 //
 // # Invariants
 //

@@ -1,11 +1,18 @@
-// Package server implements the weir.v1 gRPC API on one control plane server. It is importable for compatibility only:
-// programs use package client, and run the weir binary as their server.
+// Package server implements the weir.v1 gRPC API on one control plane server. It is not meant for users: programs use package client, and
+// run the weir binary as their server.
 //
-// The package holds the handlers and what precedes them. interceptor.go authorizes a call, and decides whether it is served
-// here or forwarded to the leader. A handler of a read renders a view. A handler of a mutation calls mutate.go, and converts
-// the verdict to its response. status.go converts every error to a google.rpc.Status. Work that outlasts a call is done by
-// the packages jobs, taskboard, verification, inspector and watch under api/internal. The package must not import Raft; its
-// dependencies are the interfaces in interfaces.go.
+// A client may call any server, but only the leader can change the state, and it may lose its term while the call is under way. The client
+// must nevertheless be told the truth: that its request was applied, that it was not, or that this is unknown and it has to retry.
+//
+// Handlers therefore leave the decisions to the state machine, and all take the same path:
+//
+//  1. interceptor.go authorizes the call, and serves it here or forwards it to the leader, with its deadline and request id.
+//  2. A handler of a read renders an immutable view of the state. A handler of a mutation calls mutate.go, which converts the request to a
+//     command and proposes it. The handler converts the verdict to its response.
+//  3. status.go converts every error to a google.rpc.Status, whose class tells the client whether the request may have been applied.
+//
+// Work that outlasts a call, such as a watch or a request that needs an agent, is done by the packages under api/internal and
+// dispatcher/coordinator. This package must not import Raft; its dependencies are the interfaces in interfaces.go.
 //
 // Invariants:
 //   - A rejected command never produces a successful response.

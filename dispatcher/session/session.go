@@ -1,18 +1,3 @@
-// Package session defines the messages between a node and the leader, as plain Go values. It is meant for users who implement
-// dispatcher.Dialer, for example to test a worker without a cluster. Package api/client has the implementation over gRPC, and
-// docs/reference/protocol.md specifies the protocol. Most types have the names of their protobuf messages.
-//
-// A node first sends a [Registration], and gets an incarnation. It then opens a session with a [Hello]. The session is one
-// bidirectional stream, which carries [FromNode] and [FromLeader] messages:
-//
-//   - The node sends a [Heartbeat] periodically. The leader's [Ack] renews its lease.
-//   - The leader sends [Orders] to start and stop placements. The node sends a [Report] of the result, and repeats it until a
-//     [ReportAck] arrives.
-//   - The node sends a [BarrierReport] when its dispatchers reach, write or pass a barrier, and repeats it until a
-//     [BarrierAnswer] arrives.
-//
-// Everything shares one stream, so that a heartbeat tests the same path that orders use. The package depends on neither gRPC
-// nor the logic of either side.
 package session
 
 import (

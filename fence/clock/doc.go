@@ -2,10 +2,13 @@
 // embeds a node passes it [System] and [SystemTimers], and its tests can pass a fake clock instead. Readings have an arbitrary
 // origin and are comparable only within one process.
 //
-// A [Reading] samples two clocks. CLOCK_BOOTTIME includes suspend but is slewed by time daemons; CLOCK_MONOTONIC_RAW is not
-// slewed but excludes suspend. A lease holder must stop in time, so it takes the larger elapsed time ([MaxElapsed]). A
-// server must wait long enough, so it takes the smaller ([MinElapsed]). The remaining error is oscillator drift, bounded by
-// [Class.Drift].
+// A lease is safe only if the node does not underestimate how much time has passed, and the server does not overestimate it. No single
+// clock of Linux gives both. CLOCK_BOOTTIME counts the time for which the machine was suspended, but time daemons change its rate.
+// CLOCK_MONOTONIC_RAW keeps its rate, but stops during a suspend.
+//
+// A [Reading] therefore samples both, and each side errs in its safe direction. A lease holder must stop in time, so it takes the larger
+// elapsed time ([MaxElapsed]). A server must wait long enough, so it takes the smaller ([MinElapsed]). The remaining error is oscillator
+// drift, which [Class.Drift] bounds and package fence allows for.
 //
 // Neither clock detects a virtual machine that is paused together with its clock. Tests simulate that with [Skewed].
 //

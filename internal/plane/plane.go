@@ -1,5 +1,3 @@
-// Package plane wires one control-plane server from the Raft replica, the leader's control loop and the API, which do not import
-// each other. The caller supplies storage, network and clocks, so the weir binary and the in-memory test cluster run the same code.
 package plane
 
 import (

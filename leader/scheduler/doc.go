@@ -1,5 +1,12 @@
-// Package scheduler decides where dispatchers should run. It is a pure function from a view of the state to proposed
-// commands, and [Explain] gives the reasons for its decisions. The package is importable for compatibility only.
+// Package scheduler decides where dispatchers should run. It is a part of the server, and is not meant for users.
+//
+// Work without an owner needs one quickly, and the load should be even. But every move interrupts work, and a broken node or a shard that
+// kills its workers must not take the rest down. The rules that weigh these aims change often, so they cannot be part of Apply, where each
+// change would need a feature level.
+//
+// The scheduler is therefore only an adviser. It is a pure function from a view of the state to proposed commands, which the leader calls
+// in rounds, and [Explain] gives the reasons for its decisions. Apply admits those commands by the same rules as a user's, so a bad plan
+// can delay work, but cannot give a dispatcher two owners.
 //
 // Its other inputs are limits, reported row rates, and which nodes can reach what. It must not depend on clocks, sessions,
 // leases or the log. Time is state-machine time, and past failures are read from the placement history, so a new leader

@@ -1,6 +1,10 @@
 // Package noderuntime runs the placements that the leader assigns to a worker process, whatever work they stand for. It
 // registers the node, keeps its lease and its session, applies orders, and reports what has started and stopped.
 //
+// The leader gives a placement to the next owner once this node has reported it as stopped, or its lease has ended. Both must mean that
+// the work has really stopped here, although orders arrive late or twice, sessions break, and work can be slow to return. The runtime is
+// the one place that ensures this, so that no kind of work has to implement the protocol itself.
+//
 // The work itself is behind two interfaces: a [Workload] creates a [Runner] for each placement. Package dispatcher implements
 // them to replicate rows, and package shards to call a user's handler. This package must not depend on those, on Raft, on gRPC
 // or on a database driver.

@@ -1,7 +1,3 @@
-// Package outlier finds the workers of a service that do not serve their callers, from the traffic that all of them report.
-//
-// Any such worker is reported. It is also ejected, which means that its shards move away, if there is evidence that they will do better
-// elsewhere. The package reads no clock, and its state is not replicated: a new leader finds the same workers again within seconds.
 package outlier
 
 import (

@@ -1,5 +1,3 @@
-// Package warmup draws the conclusions from the state's records of failed warm-ups. The scheduler and a group's health share them. It is
-// pure, and no part of Apply, so its constants can change without a feature level.
 package warmup
 
 import "github.com/weir-project/weir/fsm"
