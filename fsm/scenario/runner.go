@@ -119,7 +119,7 @@ func (r *runner) compare(b *block, got []string) {
 	for _, l := range b.expected {
 		want = append(want, l.text)
 	}
-	if !sameOutput(want, got) {
+	if !slices.Equal(want, got) {
 		m := Mismatch{Name: r.name, Want: want, Got: got}
 		if len(b.commands) > 0 {
 			m.Line = b.commands[0].number

@@ -238,13 +238,3 @@ func TestOutputDependsOnTheScriptAlone(t *testing.T) {
 		require.Equal(t, first.Script, again.Script)
 	}
 }
-
-func TestScriptsMayExpectTheFormerWording(t *testing.T) {
-	const sentence = "add 1.1 to node %s was first and holds dispatcher 1; wait for it with: weir operator wait 1.1, or cancel it"
-	for node, mismatches := range map[string]int{"n1": 0, "n2": 1} {
-		r, err := run(t, opening+"add d1 n1\nadd d1 n1\n\nexplain\n----\n"+fmt.Sprintf(sentence, node)+"\n")
-		require.NoError(t, err)
-		require.Len(t, r.Mismatches, mismatches)
-		require.Contains(t, r.Script, "already holds")
-	}
-}
