@@ -7,7 +7,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/fsm/scenario"
 )
 
 // barrierCluster is a cluster with a running changefeed and helpers for barriers.
@@ -250,7 +249,7 @@ func cellSpan(from, to int) fsm.Span {
 // are compared with a model.
 func TestField_B28_OnlyCurrentOwnersCompleteTheCover(t *testing.T) {
 	for seed := range uint64(150) {
-		m := &cover{barrierCluster: newBarrierCluster(t, 1), pick: scenario.Seeded(seed), seed: seed}
+		m := &cover{barrierCluster: newBarrierCluster(t, 1), pick: seeded(seed), seed: seed}
 		m.key = m.ddl(100)
 		m.spans = map[fsm.DispatcherID][2]int{1: {0, cells}}
 		require.Equal(t, fsm.ReportCounted, m.waits(m.trigger, m.key, alter()))

@@ -7,7 +7,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/fsm/scenario"
 )
 
 // pieces divides the key space into the given number of spans.
@@ -216,7 +215,7 @@ func TestField_B14_ReportsAboutMergedSourcesAreIgnored(t *testing.T) {
 		n fsm.NodeName
 	}
 	var over []gone
-	pick := scenario.Seeded(14)
+	pick := seeded(14)
 	late := func() {
 		for range 4 {
 			if len(over) == 0 {

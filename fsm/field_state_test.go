@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/fsm/scenario"
 )
 
 // rowsOf returns all rows of a view, including the counters.
@@ -150,7 +149,7 @@ func TestField_B57_TimeAdvancesUnderEveryLeadersClock(t *testing.T) {
 // Verdicts depend only on the command and the state, not on tracing, reads or restarts.
 func TestField_B65_WatchingAServerDoesNotChangeIt(t *testing.T) {
 	for seed := range uint64(4) {
-		l := scenario.NewRandomLog(scenario.Seeded(seed))
+		l := newRandomLog(seeded(seed))
 		plain, traced, read := fsm.New(), fsm.New(), fsm.New()
 		cells := 0
 		traced.TraceAdmissions(func(fsm.Cell) { cells++ })
@@ -197,7 +196,7 @@ func readPartially(s *fsm.State) {
 // Eight servers apply one log and restart from snapshots at different times. Their verdicts and rows must be equal.
 func TestField_B66_EightServersDecideAlike(t *testing.T) {
 	const servers = 8
-	l := scenario.NewRandomLog(scenario.Seeded(66))
+	l := newRandomLog(seeded(66))
 	var states [servers]*fsm.State
 	for i := range states {
 		states[i] = fsm.New()
@@ -244,7 +243,7 @@ func TestField_B68_RestoreRenumbersNothing(t *testing.T) {
 // Readers iterate over views while commands are applied, under the race detector in `make test-full`. A view must never change.
 func TestField_B69_AViewNeverChanges(t *testing.T) {
 	// A view that shares mutable data can crash a concurrent reader, which says nothing about the cause. So check in order first.
-	first, state := scenario.NewRandomLog(scenario.Seeded(69)), fsm.New()
+	first, state := newRandomLog(seeded(69)), fsm.New()
 	for range 300 {
 		view := state.View()
 		before := rowsOf(view)
@@ -253,7 +252,7 @@ func TestField_B69_AViewNeverChanges(t *testing.T) {
 	}
 
 	const readers, each = 16, 8
-	l := scenario.NewRandomLog(scenario.Seeded(69))
+	l := newRandomLog(seeded(69))
 	views := make(chan *fsm.View, readers)
 	differ := make(chan string, readers)
 	var all sync.WaitGroup

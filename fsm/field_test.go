@@ -7,14 +7,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/fsm/scenario"
 )
 
 // B01: Add(D->n1) and Move(D, from nowhere, to n2) race. The first in the log wins, the other learns the winner's id, and
 // one start is all that is ever ordered: in one entry or in two, in either order, with the leader lost between the two.
 func TestField_B01_OneOfTwoRacingOperatorsWins(t *testing.T) {
 	for seed := range uint64(300) {
-		pick := scenario.Seeded(seed)
+		pick := seeded(seed)
 		c := newCluster(t, 1)
 		race := []fsm.Proposal{
 			request("add", 0, &fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: 1, To: "n1"}),
@@ -153,7 +152,7 @@ func TestField_B09c_StopLongAfterARemovalIsIgnored(t *testing.T) {
 	e := c.runs(1, "n1")
 	c.ok(&fsm.AdmitOperator{Op: fsm.OpRemove, Dispatcher: 1})
 	require.Equal(t, fsm.ReportCounted, c.ownerReports(fsm.ReportStopped, 1, 20))
-	pick := scenario.Seeded(9)
+	pick := seeded(9)
 	commands := 0
 	for commands < 1_000 {
 		d := fsm.DispatcherID(2 + pick(5))
@@ -231,7 +230,7 @@ func TestField_B22_TheLossOfAFormerOwnerTouchesNothing(t *testing.T) {
 // compares indexed reads with a full scan.
 func TestField_B22_IndexesEqualARecomputation(t *testing.T) {
 	for seed := range uint64(4) {
-		l := scenario.NewRandomLog(scenario.Seeded(seed))
+		l := newRandomLog(seeded(seed))
 		for i := range 250 {
 			l.Next()
 			s := l.State()

@@ -12,7 +12,6 @@ import (
 
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/fsm/logcodec"
-	"github.com/weir-project/weir/fsm/scenario"
 )
 
 // The digests in this file were produced by release 0.1.0. A mismatch means that existing logs replay differently: put
@@ -21,7 +20,7 @@ import (
 func TestLevel1ReplaysRandomLogsAsReleased(t *testing.T) {
 	sum := sha256.New()
 	for seed := range uint64(10) {
-		log, s := scenario.NewRandomLog(scenario.Seeded(seed)), fsm.New()
+		log, s := newRandomLog(seeded(seed)), fsm.New()
 		for range 1000 {
 			replayEntry(t, sum, s, log.Next())
 		}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/fsm/logcodec"
-	"github.com/weir-project/weir/fsm/scenario"
 )
 
 // The digests in this file were produced by release 0.2.0. A mismatch means that existing logs replay differently: put
@@ -68,17 +67,17 @@ func TestLevels2And3RunScenariosAsReleased(t *testing.T) {
 }
 
 // upgradedLog is a random log that raises the feature level after a given entry. From then on it mixes in the commands
-// of levels 2 and 3, which scenario.RandomLog does not generate.
+// of levels 2 and 3, which randomLog does not generate.
 type upgradedLog struct {
-	random       *scenario.RandomLog
+	random       *randomLog
 	pick         func(n int) int
 	level        uint32
 	upgradeAfter uint64
 }
 
 func newUpgradedLog(seed uint64, level uint32, upgradeAfter uint64) *upgradedLog {
-	pick := scenario.Seeded(seed)
-	return &upgradedLog{random: scenario.NewRandomLog(pick), pick: pick, level: level, upgradeAfter: upgradeAfter}
+	pick := seeded(seed)
+	return &upgradedLog{random: newRandomLog(pick), pick: pick, level: level, upgradeAfter: upgradeAfter}
 }
 
 func (l *upgradedLog) next() fsm.Entry {

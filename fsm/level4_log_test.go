@@ -107,7 +107,7 @@ func (l *level4Log) workerName(group string) fsm.NodeName {
 }
 
 func (l *level4Log) workerCommand() fsm.Command {
-	if l.state.Meta().Policy.MaxNodes < 12 { // the policy of scenario.RandomLog leaves no room for workers
+	if l.state.Meta().Policy.MaxNodes < 12 { // the policy of randomLog leaves no room for workers
 		return &fsm.UpdatePolicy{Settings: []fsm.PolicySetting{{Name: "max_nodes", Value: 12}, {Name: "max_dispatchers", Value: 80}}}
 	}
 	group := l.groupName()

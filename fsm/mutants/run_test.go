@@ -36,11 +36,7 @@ type stage struct {
 func stages() []stage {
 	return []stage{
 		{pkg: "./fsm", args: []string{"-test.run=^(TestScenarios|TestField_|TestHazard_|TestMovesOnTheirWay)"}},
-		{
-			pkg: "./fsm/scenario", args: []string{
-				"-test.run=^(TestRandomLogsKeepTheInvariants|TestALongRandomLogKeepsTheInvariants)$", "-rapid.seed=1",
-			},
-		},
+		{pkg: "./fsm", args: []string{"-test.run=^(TestRandomLogsKeepTheInvariants|TestALongRandomLogKeepsTheInvariants)$", "-rapid.seed=1"}},
 	}
 }
 
@@ -190,6 +186,9 @@ func (l *runner) build(all []mutant, stages []stage) {
 	ctx, cancel := context.WithTimeout(l.t.Context(), buildTimeout)
 	defer cancel()
 	for _, s := range stages {
+		if l.binaries[s.pkg] != "" {
+			continue
+		}
 		binary := filepath.Join(l.dir, filepath.Base(s.pkg)+".test")
 		cmd := exec.CommandContext(ctx, "go", "test", "-c", "-tags", "full", "-overlay", overlay, "-vet=off", "-o", binary, s.pkg)
 		cmd.Dir = l.root

@@ -1,6 +1,5 @@
 // Package scenario runs text scripts against the state machine, so that one file can serve as bug report, test and example.
-// docs/reference/scenarios.md describes the format. Users run scripts with "weir scenario run"; the package is importable for compatibility
-// only.
+// docs/reference/scenarios.md describes the format. Users run scripts with "weir scenario run".
 //
 // The package parses commands and prints verdicts, state changes and orders. All decisions come from package fsm. It uses no
 // files, clocks or servers, so a script prints the same output everywhere.
@@ -9,6 +8,5 @@
 // violation ends the script.
 //
 // Reading order: script.go (blocks), parse.go (lines), verb.go (the verb table), the build_ files (commands), runner.go
-// (execution), then verdict.go, change.go and show.go (output). legacy.go accepts the output of released versions. The random
-// files generate logs for property tests.
+// (execution), then verdict.go, change.go and show.go (output).
 package scenario

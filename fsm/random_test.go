@@ -1,4 +1,4 @@
-package scenario_test
+package fsm_test
 
 import (
 	"bytes"
@@ -12,21 +12,20 @@ import (
 
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/fsm/logcodec"
-	"github.com/weir-project/weir/fsm/scenario"
 	"github.com/weir-project/weir/internal/testing/testflag"
 )
 
-// seed returns the seed, and logs the command to reproduce the test.
-func seed(t *testing.T) uint64 {
+// loggedSeed returns the seed, and logs the command to reproduce the test.
+func loggedSeed(t *testing.T) uint64 {
 	t.Helper()
 	s := testflag.Seed()
-	t.Logf("again: go test ./fsm/scenario -run '^%s$' -seed %d", t.Name(), s)
+	t.Logf("again: go test ./fsm -run '^%s$' -seed %d", t.Name(), s)
 	return s
 }
 
-// randomLog generates entries with the given total of commands.
-func randomLog(seed uint64, commands int) []fsm.Entry {
-	l := scenario.NewRandomLog(scenario.Seeded(seed))
+// randomEntries generates entries with the given total of commands.
+func randomEntries(seed uint64, commands int) []fsm.Entry {
+	l := newRandomLog(seeded(seed))
 	var entries []fsm.Entry
 	for n := 0; n < commands; {
 		e := l.Next()
@@ -49,7 +48,7 @@ func decoded(t require.TestingT, e fsm.Entry) fsm.Entry {
 // TestRandomLogsKeepTheInvariants lets rapid choose the log, so that a failure shrinks to a short one.
 func TestRandomLogsKeepTheInvariants(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		l := scenario.NewRandomLog(func(n int) int { return rapid.IntRange(0, n-1).Draw(t, "pick") })
+		l := newRandomLog(func(n int) int { return rapid.IntRange(0, n-1).Draw(t, "pick") })
 		s := fsm.New()
 		for range rapid.IntRange(1, 60).Draw(t, "entries") {
 			e := decoded(t, l.Next())
@@ -63,9 +62,37 @@ func TestRandomLogsKeepTheInvariants(t *testing.T) {
 // TestALongRandomLogKeepsTheInvariants goes deeper than rapid's short logs.
 func TestALongRandomLogKeepsTheInvariants(t *testing.T) {
 	s := fsm.New()
-	for _, e := range randomLog(seed(t), 5000) {
+	for _, e := range randomEntries(loggedSeed(t), 5000) {
 		s.Apply(e)
 		require.NoError(t, s.CheckInvariants(), "after entry %d", e.Index)
+	}
+}
+
+// The generators of the replay digests reach the rules of groups. Here they run at the highest level, with any seed.
+func TestLogsWithGroupsKeepTheInvariants(t *testing.T) {
+	first := loggedSeed(t)
+	for seed := first; seed < first+uint64(testflag.Runs(1)); seed++ {
+		for _, log := range []func(uint64, uint32) []fsm.Entry{mixedLog, resizeLog, parkingLog, warmUpLog, crashLog} {
+			s := fsm.New()
+			for _, e := range log(seed, fsm.HighestLevel) {
+				s.Apply(e)
+				require.NoError(t, s.CheckInvariants(), "seed %d, after entry %d", seed, e.Index)
+			}
+		}
+	}
+}
+
+func TestADryRunPredictsTheVerdictAndChangesNothing(t *testing.T) {
+	s := fsm.New()
+	for _, e := range randomEntries(loggedSeed(t), 2000) {
+		view, hash := s.View(), s.Hash()
+		predicted := view.DryRun(e.Proposals[0])
+		require.Equal(t, hash, s.Hash(), "entry %d", e.Index)
+		require.NoError(t, view.CheckInvariants(), "entry %d", e.Index)
+		verdicts := s.Apply(e)
+		if term := view.Meta().Term; e.Term == term && e.Proposals[0].Term == term { // a dry run is always in the view's term
+			require.Equal(t, verdicts[0], predicted, "entry %d", e.Index)
+		}
 	}
 }
 
@@ -74,7 +101,7 @@ func TestRandomLogsCoverAllOutcomes(t *testing.T) {
 	for n := range uint64(60) {
 		s := fsm.New()
 		s.TraceAdmissions(func(c fsm.Cell) { cells[c]++ })
-		for _, e := range randomLog(n, 3000) {
+		for _, e := range randomEntries(n, 3000) {
 			for i, v := range s.Apply(e) {
 				reasons[v.Reason]++
 				for _, r := range v.Reports {
@@ -99,7 +126,7 @@ func TestRandomLogsCoverAllOutcomes(t *testing.T) {
 		fsm.UnknownServer: true, fsm.ServerExists: true, fsm.ServerRemoved: true,
 		fsm.CertRevoked: true, fsm.NotRevoked: true, fsm.RevocationUnsafe: true, fsm.DispatcherPinned: true, fsm.LabelsMissing: true,
 	}
-	for r := fsm.UnknownGroup; r <= fsm.GroupProtected; r++ { // package oracle has the random logs with groups
+	for r := fsm.UnknownGroup; r <= fsm.GroupProtected; r++ { // see TestLogsWithGroupsKeepTheInvariants
 		never[r] = true
 	}
 	for _, r := range fsm.Reasons() {
@@ -137,7 +164,7 @@ const (
 func TestReplayFromEverySnapshot(t *testing.T) {
 	commands := testflag.Runs(500)
 	full := commands >= 2000
-	entries := randomLog(seed(t), commands)
+	entries := randomEntries(loggedSeed(t), commands)
 	type step struct {
 		verdicts []fsm.Verdict
 		hash     fsm.Digest
@@ -161,7 +188,7 @@ func TestReplayFromEverySnapshot(t *testing.T) {
 			end = len(entries)
 		}
 		for j := i + 1; j < end; j++ {
-			same(t, steps[j].verdicts, r.Apply(entries[j]), entries[j].Index)
+			requireSameVerdicts(t, steps[j].verdicts, r.Apply(entries[j]), entries[j].Index)
 			if steps[j].hash != r.Hash() {
 				require.Equal(t, steps[j].hash, r.Hash(), "entry %d after a restore at entry %d", j+1, i+1)
 			}
@@ -172,8 +199,8 @@ func TestReplayFromEverySnapshot(t *testing.T) {
 	require.Greater(t, replayed, replayNear*(len(views)-replayNear))
 }
 
-// same compares verdicts field by field. There are a million, so it uses reflection only to print a difference.
-func same(t *testing.T, want, got []fsm.Verdict, index uint64) {
+// requireSameVerdicts compares verdicts field by field. There are a million, so it uses reflection only to print a difference.
+func requireSameVerdicts(t *testing.T, want, got []fsm.Verdict, index uint64) {
 	t.Helper()
 	require.Len(t, got, len(want))
 	for i := range want {
@@ -189,7 +216,7 @@ func same(t *testing.T, want, got []fsm.Verdict, index uint64) {
 // snapshot at other times, and is read from at other times: after every entry all are equal.
 func TestEightReplicasAreEqual(t *testing.T) {
 	const replicas = 8
-	entries := randomLog(seed(t), 1000)
+	entries := randomEntries(loggedSeed(t), 1000)
 	var states [replicas]*fsm.State
 	for i := range states {
 		states[i] = fsm.New()
@@ -215,7 +242,7 @@ func TestEightReplicasAreEqual(t *testing.T) {
 }
 
 func TestEqualSeedsGiveEqualLogs(t *testing.T) {
-	first, again, other := randomLog(7, 500), randomLog(7, 500), randomLog(8, 500)
+	first, again, other := randomEntries(7, 500), randomEntries(7, 500), randomEntries(8, 500)
 	require.Equal(t, first, again)
 	require.NotEqual(t, first, other)
 }

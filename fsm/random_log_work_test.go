@@ -1,9 +1,9 @@
-package scenario
+package fsm_test
 
 import "github.com/weir-project/weir/fsm"
 
 // split generates a Split, usually with valid keys and sometimes with targets.
-func (l *RandomLog) split(row fsm.Dispatcher) fsm.Command {
+func (l *randomLog) split(row fsm.Dispatcher) fsm.Command {
 	m := &fsm.AdmitOperator{Op: fsm.OpSplit, Dispatcher: row.ID}
 	var keys []string
 	for _, key := range []string{"b", "f", "k", "p", "w"} {
@@ -25,7 +25,7 @@ func (l *RandomLog) split(row fsm.Dispatcher) fsm.Command {
 }
 
 // merge generates a Merge of adjacent dispatchers, sometimes adding a random one.
-func (l *RandomLog) merge(row fsm.Dispatcher) fsm.Command {
+func (l *randomLog) merge(row fsm.Dispatcher) fsm.Command {
 	m := &fsm.AdmitOperator{Op: fsm.OpMerge, Sources: []fsm.DispatcherID{row.ID}}
 	end := row.Span.End
 	for other := range l.state.DispatchersOfTable(row.Table) {
@@ -39,7 +39,7 @@ func (l *RandomLog) merge(row fsm.Dispatcher) fsm.Command {
 	return m
 }
 
-func (l *RandomLog) admitMany() fsm.Command {
+func (l *randomLog) admitMany() fsm.Command {
 	m := &fsm.AdmitMany{AllOrNothing: l.pick(2) == 0}
 	for range l.pick(5) {
 		if op, ok := l.admit().(*fsm.AdmitOperator); ok {
@@ -49,7 +49,7 @@ func (l *RandomLog) admitMany() fsm.Command {
 	return m
 }
 
-func (l *RandomLog) drain() fsm.Command {
+func (l *randomLog) drain() fsm.Command {
 	name := l.nodeName()
 	n, _ := l.state.Node(name)
 	switch {
@@ -62,10 +62,10 @@ func (l *RandomLog) drain() fsm.Command {
 	}
 }
 
-func (l *RandomLog) resume() fsm.Command { return l.resumeOf(l.feedName()) }
+func (l *randomLog) resume() fsm.Command { return l.resumeOf(l.feedName()) }
 
 // resumeOf generates a resume, sometimes with a rewind.
-func (l *RandomLog) resumeOf(name string) fsm.Command {
+func (l *randomLog) resumeOf(name string) fsm.Command {
 	m := &fsm.ResumeChangefeed{Name: name}
 	if feed, ok := l.state.Changefeed(name); ok && l.pick(3) == 0 {
 		m.HasFrom, m.Force = true, l.pick(4) > 0
@@ -74,7 +74,7 @@ func (l *RandomLog) resumeOf(name string) fsm.Command {
 	return m
 }
 
-func (l *RandomLog) updateChangefeed() fsm.Command {
+func (l *randomLog) updateChangefeed() fsm.Command {
 	m := &fsm.UpdateChangefeed{Name: l.feedName(), HasSyncPoints: l.pick(2) == 0, SyncPointEvery: uint64(l.pick(3)) * 20}
 	if name, stopped := l.stoppedFeed(); stopped {
 		m.Name = name
@@ -86,7 +86,7 @@ func (l *RandomLog) updateChangefeed() fsm.Command {
 }
 
 // checkpoint generates an AdvanceCheckpoint that is usually within the state's bound.
-func (l *RandomLog) checkpoint() fsm.Command {
+func (l *randomLog) checkpoint() fsm.Command {
 	feed, _ := l.state.Changefeed(l.feedName())
 	bound, _ := l.state.CheckpointBound(feed)
 	least := fsm.Position{TS: feed.Watermark.TS + uint64(l.pick(30)), Stage: fsm.StageSyncPoint}

@@ -1,15 +1,16 @@
-package scenario
+package fsm_test
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/weir-project/weir/fsm"
 )
 
-// RandomLog generates log entries. It applies them to its own state machine, so that it can make most commands valid. The log is
+// randomLog generates log entries. It applies them to its own state machine, so that it can make most commands valid. The log is
 // a deterministic function of the picks. The replay digests of released feature levels are computed from these logs, so the
 // generator must keep making the same picks in the same order.
-type RandomLog struct {
+type randomLog struct {
 	pick      func(n int) int
 	state     *fsm.State
 	term      uint64
@@ -25,14 +26,17 @@ const (
 	maxRetryable = 24
 )
 
-// NewRandomLog starts a log. pick returns a number from 0 to n-1; equal picks give equal logs.
-func NewRandomLog(pick func(n int) int) *RandomLog {
-	return &RandomLog{pick: pick, state: fsm.New()}
+// randomCluster is the name of the cluster, which is part of the replay digests.
+const randomCluster = "scenario"
+
+// newRandomLog starts a log. pick returns a number from 0 to n-1; equal picks give equal logs.
+func newRandomLog(pick func(n int) int) *randomLog {
+	return &randomLog{pick: pick, state: fsm.New()}
 }
 
-// Seeded returns a pick function for NewRandomLog. It uses splitmix64, so its sequence is the same on every platform and Go
+// seeded returns a pick function for newRandomLog. It uses splitmix64, so its sequence is the same on every platform and Go
 // version.
-func Seeded(seed uint64) func(n int) int {
+func seeded(seed uint64) func(n int) int {
 	return func(n int) int {
 		seed += 0x9e3779b97f4a7c15
 		z := seed
@@ -43,13 +47,13 @@ func Seeded(seed uint64) func(n int) int {
 }
 
 // Next generates and applies the next entry. The first entry bootstraps the cluster.
-func (l *RandomLog) Next() fsm.Entry {
+func (l *randomLog) Next() fsm.Entry {
 	e := fsm.Entry{Index: l.state.Meta().Index + 1}
 	if e.Index == 1 {
-		l.term = firstTerm
+		l.term = 1
 		e.Proposals = []fsm.Proposal{
-			{Command: &fsm.BeginTerm{Server: firstServer}},
-			{Command: &fsm.BeginGeneration{Generation: firstGeneration, Cluster: clusterName, Why: fsm.GenerationBootstrap}},
+			{Command: &fsm.BeginTerm{Server: "s1"}},
+			{Command: &fsm.BeginGeneration{Generation: 1, Cluster: randomCluster, Why: fsm.GenerationBootstrap}},
 			{Command: l.tightPolicy()},
 		}
 	} else {
@@ -68,10 +72,10 @@ func (l *RandomLog) Next() fsm.Entry {
 }
 
 // State returns the state after the last entry. The caller may apply entries of its own to it, and the log continues after them.
-func (l *RandomLog) State() *fsm.State { return l.state }
+func (l *randomLog) State() *fsm.State { return l.state }
 
 // tightPolicy sets low limits, so that short logs reach them and cause evictions.
-func (l *RandomLog) tightPolicy() *fsm.SetPolicy {
+func (l *randomLog) tightPolicy() *fsm.SetPolicy {
 	p := fsm.DefaultPolicy()
 	p.MaxDispatchers, p.MaxPlacementsPerNode, p.MaxOperators, p.MaxNodes = 60, 12, 20, randomNodes-1
 	p.KeepRequests, p.KeepRequestsMS, p.KeepOperators, p.KeepHistory, p.KeepHistoryEach = 20, 20_000, 30, 60, 4
@@ -86,7 +90,7 @@ type choice struct {
 	make   func() fsm.Command
 }
 
-func (l *RandomLog) choices() []choice {
+func (l *randomLog) choices() []choice {
 	return []choice{
 		{10, l.tick},
 		{6, l.register},
@@ -119,19 +123,19 @@ func (l *RandomLog) choices() []choice {
 		{1, func() fsm.Command { return &fsm.SetFeatureLevel{Level: 1} }},
 		{1, func() fsm.Command { return l.tightPolicy() }},
 		{1, func() fsm.Command {
-			return &fsm.BeginGeneration{Generation: 9, Cluster: clusterName, Why: fsm.GenerationBootstrap}
+			return &fsm.BeginGeneration{Generation: 9, Cluster: randomCluster, Why: fsm.GenerationBootstrap}
 		}},
 		{1, func() fsm.Command { return l.newGeneration() }},
 	}
 }
 
 // newGeneration generates a restore or recovery, sometimes with a generation that is not new.
-func (l *RandomLog) newGeneration() fsm.Command {
+func (l *randomLog) newGeneration() fsm.Command {
 	g := l.state.Meta().Generation + fsm.Generation(min(l.pick(8), 3))
-	return &fsm.BeginGeneration{Generation: g, Cluster: clusterName, Why: fsm.GenerationRestore + fsm.GenerationWhy(l.pick(2))}
+	return &fsm.BeginGeneration{Generation: g, Cluster: randomCluster, Why: fsm.GenerationRestore + fsm.GenerationWhy(l.pick(2))}
 }
 
-func (l *RandomLog) command() fsm.Command {
+func (l *randomLog) command() fsm.Command {
 	if l.state.HoldLeftMS() > 0 && l.pick(2) == 0 { // get past the hold quickly
 		return &fsm.Tick{ElapsedMS: fsm.MaxTickMS}
 	}
@@ -163,7 +167,7 @@ func (l *RandomLog) command() fsm.Command {
 }
 
 // stoppedFeed finds a paused or failed changefeed to resume.
-func (l *RandomLog) stoppedFeed() (string, bool) {
+func (l *randomLog) stoppedFeed() (string, bool) {
 	for feed := range l.state.Changefeeds() {
 		if feed.Status == fsm.ChangefeedIsPaused || feed.Status == fsm.ChangefeedIsFailed {
 			return feed.Name, true
@@ -173,7 +177,7 @@ func (l *RandomLog) stoppedFeed() (string, bool) {
 }
 
 // dropping reports whether a running changefeed is dropping a table.
-func (l *RandomLog) dropping() bool {
+func (l *randomLog) dropping() bool {
 	for feed := range l.state.Changefeeds() {
 		for t := range l.state.Tables(feed.ID) {
 			if t.Dropping && !t.Trigger && feed.Status == fsm.ChangefeedRunning {
@@ -185,7 +189,7 @@ func (l *RandomLog) dropping() bool {
 }
 
 // neededNode picks a node to bring back, and reports whether fewer than three can take work.
-func (l *RandomLog) neededNode() (fsm.NodeName, bool) {
+func (l *randomLog) neededNode() (fsm.NodeName, bool) {
 	available, found := 0, l.nodeName()
 	for n := range l.state.Nodes() {
 		if n.Status == fsm.NodeStatusLive && !n.Draining {
@@ -198,7 +202,7 @@ func (l *RandomLog) neededNode() (fsm.NodeName, bool) {
 }
 
 // proposal generates a proposal. One in eight is a retry, and one in fifty has a random term.
-func (l *RandomLog) proposal() fsm.Proposal {
+func (l *randomLog) proposal() fsm.Proposal {
 	if len(l.retryable) > 0 && l.pick(8) == 0 {
 		return l.retryable[l.pick(len(l.retryable))]
 	}
@@ -212,7 +216,7 @@ func (l *RandomLog) proposal() fsm.Proposal {
 	return p
 }
 
-func (l *RandomLog) addRequestID(p *fsm.Proposal) {
+func (l *randomLog) addRequestID(p *fsm.Proposal) {
 	now := l.state.RequestTimeMS()
 	p.Request = fsm.RequestID(fmt.Sprintf("r%d", l.pick(500)))
 	p.RequestTimeMS = now - min(now, uint64(l.pick(3000))) + uint64(l.pick(40)/39)
@@ -222,16 +226,16 @@ func (l *RandomLog) addRequestID(p *fsm.Proposal) {
 	}
 }
 
-func (l *RandomLog) nodeName() fsm.NodeName {
+func (l *randomLog) nodeName() fsm.NodeName {
 	return fsm.NodeName(fmt.Sprintf("n%d", 1+l.pick(randomNodes)))
 }
 
-func (l *RandomLog) feedName() string { return fmt.Sprintf("f%d", 1+l.pick(randomFeeds)) }
+func (l *randomLog) feedName() string { return fmt.Sprintf("f%d", 1+l.pick(randomFeeds)) }
 
-func (l *RandomLog) tableName() string { return fmt.Sprintf("t%d", 1+l.pick(randomTables)) }
+func (l *randomLog) tableName() string { return fmt.Sprintf("t%d", 1+l.pick(randomTables)) }
 
 // incarnation usually returns the node's newest incarnation, and sometimes a wrong one.
-func (l *RandomLog) incarnation(name fsm.NodeName) fsm.Incarnation {
+func (l *randomLog) incarnation(name fsm.NodeName) fsm.Incarnation {
 	n, _ := l.state.Node(name)
 	if l.pick(12) == 0 && n.Incarnation > 0 {
 		return n.Incarnation - 1
@@ -239,7 +243,7 @@ func (l *RandomLog) incarnation(name fsm.NodeName) fsm.Incarnation {
 	return n.Incarnation
 }
 
-func (l *RandomLog) tick() fsm.Command {
+func (l *randomLog) tick() fsm.Command {
 	t := &fsm.Tick{ElapsedMS: uint32(l.pick(1500))}
 	var renewed []fsm.Incarnation
 	for n := range l.state.Nodes() {
@@ -247,33 +251,40 @@ func (l *RandomLog) tick() fsm.Command {
 			renewed = append(renewed, n.Incarnation)
 		}
 	}
-	t.Base, t.Bits = bitmap(renewed)
+	if len(renewed) == 0 {
+		return t
+	}
+	t.Base = slices.Min(renewed)
+	t.Bits = make([]byte, (slices.Max(renewed)-t.Base)/8+1)
+	for _, inc := range renewed {
+		t.Bits[(inc-t.Base)/8] |= 1 << ((inc - t.Base) % 8)
+	}
 	return t
 }
 
-func (l *RandomLog) register() fsm.Command { return l.registerAs(l.nodeName()) }
+func (l *randomLog) register() fsm.Command { return l.registerAs(l.nodeName()) }
 
-func (l *RandomLog) registerAs(name fsm.NodeName) fsm.Command {
+func (l *randomLog) registerAs(name fsm.NodeName) fsm.Command {
 	return &fsm.RegisterNode{
-		Node: name, LeaseMS: uint32(100 + 100*l.pick(40)), ClockClass: uint8(1 + l.pick(2)), Protocol: protocol,
+		Node: name, LeaseMS: uint32(100 + 100*l.pick(40)), ClockClass: uint8(1 + l.pick(2)), Protocol: 1,
 		BootID: "boot", LockDevice: uint64(l.pick(2)), LockInode: uint64(1 + l.pick(2)), Gone: l.exit(name),
 	}
 }
 
 // exit generates evidence of an exit, which is sometimes missing or has too short a wait.
-func (l *RandomLog) exit(name fsm.NodeName) fsm.Exit {
+func (l *randomLog) exit(name fsm.NodeName) fsm.Exit {
 	if l.pick(3) == 0 {
 		return fsm.Exit{}
 	}
 	return fsm.Exit{Incarnation: l.incarnation(name), WaitedMS: uint32(l.pick(4))}
 }
 
-func (l *RandomLog) exited() fsm.Command {
+func (l *randomLog) exited() fsm.Command {
 	name := l.nodeName()
 	return &fsm.ReportExit{Node: name, BootID: "boot", Exit: l.exit(name)}
 }
 
-func (l *RandomLog) goodbye() fsm.Command {
+func (l *randomLog) goodbye() fsm.Command {
 	name := l.nodeName()
 	m := &fsm.Goodbye{Node: name, Incarnation: l.incarnation(name)}
 	for row := range l.state.DispatchersOn(m.Incarnation) {
@@ -284,18 +295,18 @@ func (l *RandomLog) goodbye() fsm.Command {
 	return m
 }
 
-func (l *RandomLog) fence() fsm.Command {
+func (l *randomLog) fence() fsm.Command {
 	name := l.nodeName()
 	return &fsm.FenceNode{Node: name, Incarnation: l.incarnation(name) * fsm.Incarnation(l.pick(2)), Why: "random"}
 }
 
-func (l *RandomLog) expire() fsm.Command {
+func (l *randomLog) expire() fsm.Command {
 	name := l.nodeName()
 	n, _ := l.state.Node(name)
 	return &fsm.ExpireNode{Node: name, Incarnation: l.incarnation(name), ExpectTick: n.LastTick - min(n.LastTick, uint64(l.pick(4)/3))}
 }
 
-func (l *RandomLog) createChangefeed() fsm.Command {
+func (l *randomLog) createChangefeed() fsm.Command {
 	return &fsm.CreateChangefeed{
 		Name: l.feedName(), Source: "wal2json:/source", Sink: fmt.Sprintf("sqlite:/sink%d", l.pick(2)), SinkFenced: l.pick(2) == 0,
 		SinkMaxWriteMS: uint32(l.pick(3)), Start: fsm.At(uint64(l.pick(100))), Tables: l.tables(),
@@ -303,7 +314,7 @@ func (l *RandomLog) createChangefeed() fsm.Command {
 	}
 }
 
-func (l *RandomLog) tables() []fsm.TableSpec {
+func (l *randomLog) tables() []fsm.TableSpec {
 	var specs []fsm.TableSpec
 	for range 1 + l.pick(2) {
 		spec := fsm.TableSpec{Schema: "public", Name: l.tableName()}
@@ -318,7 +329,7 @@ func (l *RandomLog) tables() []fsm.TableSpec {
 }
 
 // addTables prefers tables that are still being dropped, to exercise held ranges.
-func (l *RandomLog) addTables() fsm.Command {
+func (l *randomLog) addTables() fsm.Command {
 	m := &fsm.AddTables{Changefeed: l.feedName(), Start: fsm.At(uint64(l.pick(100))), Tables: l.tables()}
 	if l.pick(3) > 0 {
 		m.Start = fsm.Position{}
@@ -334,7 +345,7 @@ func (l *RandomLog) addTables() fsm.Command {
 	return m
 }
 
-func (l *RandomLog) dropTables() fsm.Command {
+func (l *randomLog) dropTables() fsm.Command {
 	m := &fsm.DropTables{Changefeed: l.feedName()}
 	if feed, ok := l.state.Changefeed(m.Changefeed); ok {
 		for t := range l.state.Tables(feed.ID) {
@@ -347,7 +358,7 @@ func (l *RandomLog) dropTables() fsm.Command {
 }
 
 // someDispatcher picks a dispatcher, occasionally one that does not exist.
-func (l *RandomLog) someDispatcher() fsm.Dispatcher {
+func (l *randomLog) someDispatcher() fsm.Dispatcher {
 	n := l.state.DispatcherCount()
 	if n == 0 || l.pick(20) == 0 {
 		return fsm.Dispatcher{ID: fsm.DispatcherID(1 + l.pick(int(l.state.Meta().LastDispatcher)+1))}
@@ -363,7 +374,7 @@ func (l *RandomLog) someDispatcher() fsm.Dispatcher {
 }
 
 // preferring picks a dispatcher. One time in three it looks for one that matches, so that rare states get more coverage.
-func (l *RandomLog) preferring(is func(fsm.Dispatcher) bool) fsm.Dispatcher {
+func (l *randomLog) preferring(is func(fsm.Dispatcher) bool) fsm.Dispatcher {
 	if l.pick(3) == 0 {
 		var found []fsm.Dispatcher
 		for row := range l.state.Dispatchers() {
@@ -379,7 +390,7 @@ func (l *RandomLog) preferring(is func(fsm.Dispatcher) bool) fsm.Dispatcher {
 }
 
 // interesting reports whether the dispatcher is in a Split or Merge, or is held by a removal.
-func (l *RandomLog) interesting(row fsm.Dispatcher) bool {
+func (l *randomLog) interesting(row fsm.Dispatcher) bool {
 	if op, ok := l.state.Operator(row.Slot); ok {
 		return op.Kind == fsm.OpSplit || op.Kind == fsm.OpMerge
 	}
@@ -387,7 +398,7 @@ func (l *RandomLog) interesting(row fsm.Dispatcher) bool {
 	return held && row.Phase == fsm.Absent
 }
 
-func (l *RandomLog) admit() fsm.Command {
+func (l *randomLog) admit() fsm.Command {
 	row := l.preferring(l.interesting)
 	switch l.pick(8) {
 	case 0:
@@ -414,7 +425,7 @@ func (l *RandomLog) admit() fsm.Command {
 	return m
 }
 
-func (l *RandomLog) cancel() fsm.Command {
+func (l *randomLog) cancel() fsm.Command {
 	if op := l.preferring(l.interesting).Slot; op != 0 && l.pick(3) > 0 {
 		return &fsm.CancelOperator{Op: op}
 	}
@@ -422,7 +433,7 @@ func (l *RandomLog) cancel() fsm.Command {
 	return &fsm.CancelOperator{Op: fsm.OpID(last) - fsm.OpID(l.pick(20))}
 }
 
-func (l *RandomLog) reached(row fsm.Dispatcher, epoch fsm.Epoch) fsm.PlacementPosition {
+func (l *randomLog) reached(row fsm.Dispatcher, epoch fsm.Epoch) fsm.PlacementPosition {
 	return fsm.PlacementPosition{
 		Dispatcher: row.ID, Epoch: epoch, HasPosition: l.pick(3) > 0,
 		Position: fsm.Position{TS: row.Position.TS + uint64(l.pick(20)) - min(row.Position.TS, 5), Stage: fsm.Stage(l.pick(5))},
@@ -430,7 +441,7 @@ func (l *RandomLog) reached(row fsm.Dispatcher, epoch fsm.Epoch) fsm.PlacementPo
 }
 
 // report generates placement reports, usually from the owner and sometimes from a random node.
-func (l *RandomLog) report() fsm.Command {
+func (l *randomLog) report() fsm.Command {
 	row := l.preferring(func(row fsm.Dispatcher) bool { return row.Phase == fsm.Starting || row.Phase == fsm.Stopping })
 	owner, ok := l.state.NodeOf(row.Incarnation)
 	if !ok || l.pick(12) == 0 {
@@ -447,7 +458,7 @@ func (l *RandomLog) report() fsm.Command {
 	return m
 }
 
-func (l *RandomLog) placementReport(row fsm.Dispatcher) fsm.PlacementReport {
+func (l *randomLog) placementReport(row fsm.Dispatcher) fsm.PlacementReport {
 	epoch := row.Epoch
 	if l.pick(10) == 0 {
 		epoch -= min(epoch, fsm.Epoch(l.pick(4)))

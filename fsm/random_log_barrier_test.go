@@ -1,6 +1,7 @@
-package scenario
+package fsm_test
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/weir-project/weir/fsm"
@@ -11,7 +12,7 @@ import (
 const ddlInterval = 5
 
 // reportBarriers generates barrier reports, usually from the owner for its dispatchers' next barriers.
-func (l *RandomLog) reportBarriers() fsm.Command {
+func (l *randomLog) reportBarriers() fsm.Command {
 	row := l.barrierDispatcher()
 	owner, ok := l.state.NodeOf(row.Incarnation)
 	if !ok || l.pick(25) == 0 {
@@ -32,7 +33,7 @@ func (l *RandomLog) reportBarriers() fsm.Command {
 }
 
 // barrierDispatcher picks a dispatcher, half of the time one that an open barrier is waiting for.
-func (l *RandomLog) barrierDispatcher() fsm.Dispatcher {
+func (l *randomLog) barrierDispatcher() fsm.Dispatcher {
 	var wanted []fsm.Dispatcher
 	for feed := range l.state.Changefeeds() {
 		for b := range l.state.Barriers(feed.ID) {
@@ -51,7 +52,7 @@ func (l *RandomLog) barrierDispatcher() fsm.Dispatcher {
 }
 
 // barrierReport generates one placement's report.
-func (l *RandomLog) barrierReport(row fsm.Dispatcher) fsm.BarrierReport {
+func (l *randomLog) barrierReport(row fsm.Dispatcher) fsm.BarrierReport {
 	t, _ := l.state.Table(row.Table)
 	feed, _ := l.state.ChangefeedByID(t.Changefeed)
 	r := fsm.BarrierReport{What: fsm.BarrierReportWaiting, Pairs: []fsm.Pair{{Dispatcher: row.ID, Epoch: row.Epoch}}}
@@ -78,7 +79,7 @@ func (l *RandomLog) barrierReport(row fsm.Dispatcher) fsm.BarrierReport {
 }
 
 // adaptToOpen fits a report to an open barrier: the holder reports its write, and the others pass once it is written.
-func (l *RandomLog) adaptToOpen(r *fsm.BarrierReport, b fsm.Barrier, row fsm.Dispatcher) {
+func (l *randomLog) adaptToOpen(r *fsm.BarrierReport, b fsm.Barrier, row fsm.Dispatcher) {
 	r.Permission = b.Permission
 	if l.pick(12) > 0 {
 		r.Spec = b.Spec
@@ -98,7 +99,7 @@ func (l *RandomLog) adaptToOpen(r *fsm.BarrierReport, b fsm.Barrier, row fsm.Dis
 }
 
 // nextBarrier returns the dispatcher's next barrier: an open one, or else the source's next.
-func (l *RandomLog) nextBarrier(feed fsm.Changefeed, t fsm.Table, row fsm.Dispatcher) (fsm.BarrierKey, fsm.BarrierSpec) {
+func (l *randomLog) nextBarrier(feed fsm.Changefeed, t fsm.Table, row fsm.Dispatcher) (fsm.BarrierKey, fsm.BarrierSpec) {
 	for b := range l.state.Barriers(feed.ID) {
 		if l.concerns(b.Spec, t) && row.Position.Less(b.Key.At) {
 			return b.Key, b.Spec
@@ -122,7 +123,7 @@ func (l *RandomLog) nextBarrier(feed fsm.Changefeed, t fsm.Table, row fsm.Dispat
 
 // concerns reports whether the table's dispatchers take part in a barrier with the spec. It is written independently of
 // fsm.BarrierSpec.Concerns, so that a bug there does not also change the generated reports.
-func (l *RandomLog) concerns(spec fsm.BarrierSpec, t fsm.Table) bool {
+func (l *randomLog) concerns(spec fsm.BarrierSpec, t fsm.Table) bool {
 	if t.Trigger {
 		return spec.TriggerTakesPart()
 	}
@@ -133,7 +134,7 @@ func (l *RandomLog) concerns(spec fsm.BarrierSpec, t fsm.Table) bool {
 }
 
 // ddlAt returns the schema change of the source at a ts.
-func (l *RandomLog) ddlAt(ts uint64) fsm.BarrierSpec {
+func (l *randomLog) ddlAt(ts uint64) fsm.BarrierSpec {
 	n := ts / ddlInterval
 	name := func(i uint64) fsm.TableRef {
 		return fsm.TableRef{Schema: "public", Name: "t" + string(rune('1'+i%randomTables))}
@@ -154,14 +155,12 @@ func (l *RandomLog) ddlAt(ts uint64) fsm.BarrierSpec {
 	case 7:
 		spec.Trigger = true
 	}
-	spec.Statement = "change " + formatDDLKey(ts)
+	spec.Statement = fmt.Sprintf("change ddl@%d", ts)
 	return spec
 }
 
-func formatDDLKey(ts uint64) string { return formatKey(fsm.Position{TS: ts, Stage: fsm.StageDDL}) }
-
 // barrierReportAll generates a report for the node's whole running set.
-func (l *RandomLog) barrierReportAll(row fsm.Dispatcher, inc fsm.Incarnation) fsm.BarrierReport {
+func (l *randomLog) barrierReportAll(row fsm.Dispatcher, inc fsm.Incarnation) fsm.BarrierReport {
 	r := l.barrierReport(row)
 	r.Pairs, r.All = nil, true
 	_, r.SetHash = l.state.RunningSet(r.Key.Changefeed, inc)
@@ -175,7 +174,7 @@ func (l *RandomLog) barrierReportAll(row fsm.Dispatcher, inc fsm.Incarnation) fs
 }
 
 // decide generates a decision, preferring a barrier that needs one.
-func (l *RandomLog) decide() fsm.Command {
+func (l *randomLog) decide() fsm.Command {
 	m := &fsm.DecideBarrier{Decision: fsm.BarrierDecision(1 + l.pick(3))}
 	for feed := range l.state.Changefeeds() {
 		for b := range l.state.Barriers(feed.ID) {
