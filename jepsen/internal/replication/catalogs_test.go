@@ -40,7 +40,9 @@ func (f *feed) awaitConcern(t *testing.T, table, reason string) (found concern) 
 		}
 		return fmt.Errorf("%s has no concern %s: %+v", table, reason, f.concerns(t))
 	})
-	require.Equal(t, "degraded", f.status(t).Health)
+	// The same reconciliation may have repaired other tables, and their copies outrank this concern until they end.
+	require.NotEqual(t, "ok", f.status(t).Health)
+	f.awaitHealth(t, "degraded")
 	return found
 }
 
