@@ -9,7 +9,7 @@ import (
 
 // Reasons of a [Gap] that sinks and the runtime share.
 const (
-	// ReasonSinkHasRows means that the sink's table has rows that the changefeed did not write. The table is left alone until a
+	// ReasonSinkHasRows means that the sink's table has rows that did not come from the source's table. The table is left alone until a
 	// migration step has [schema.CopyReplace] or [schema.CopyMerge].
 	ReasonSinkHasRows = "SINK_HAS_ROWS"
 	// ReasonCopyNeeded means that the sink's table is outdated and must be copied again. The barrier that starts the copy has

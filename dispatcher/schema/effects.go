@@ -10,7 +10,7 @@ import (
 //
 // A table keeps its replica if it keeps its name, or if no other table is involved in its rename. If a name passes from one table to
 // another, as when two tables are swapped, the replica stays with the name and is copied again. A replica whose name is left unused
-// is dropped.
+// is dropped. Only what the transaction has logged can cost a replica its name or its rows.
 
 // Effect is the net effect of one source transaction on one table. Unlike steps, two effects can have a name in common.
 type Effect struct {
@@ -123,13 +123,14 @@ func (c *Change) Among(moves []fsm.TableMove) Change {
 	return Change{Kind: KindMigration, Tables: c.Tables, Steps: steps, Selected: true}
 }
 
-// moved returns the effect on the table's replica. The changefeed may have known the table under another name than the transaction
-// did, after a rename that was not logged. The replica's state is then unknown, and needs a copy.
+// moved returns the effect on the table's replica. The changefeed may have known the table under another name than the transaction did.
+// It has then only reserved that name, or has missed a rename or a drop, or the source was restored. The replica under that name may be
+// the only copy of a table, so it is left alone, and the table begins with a new one.
 func (e *Effect) moved(m fsm.TableMove, mustCopy bool) Effect {
 	moved := *e
-	moved.From, moved.To = m.From, m.To
-	if m.From == m.To && e.From != m.From {
-		moved.From = fsm.TableRef{} // the changefeed had only reserved the name
+	moved.To = m.To
+	if e.From != m.From {
+		moved.From = fsm.TableRef{}
 	}
 	if mustCopy || e.From != m.From {
 		moved.Copy = max(moved.Copy, CopyOwn)

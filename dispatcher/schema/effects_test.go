@@ -27,6 +27,8 @@ func TestAMigrationHasStepsOnlyForTheTablesThatMove(t *testing.T) {
 		"only the promoted table": {[]fsm.TableMove{move(2, "y", "x")}, []string{"y>x of2 copy=true"}},
 		"only the retired table":  {[]fsm.TableMove{move(1, "x", "z")}, []string{"x>z of1 copy=true"}},
 		"the retired one leaves":  {[]fsm.TableMove{move(1, "x", "")}, []string{"x> copy=false"}},
+		"a lost table is evicted": {[]fsm.TableMove{move(2, "y", "x"), move(9, "x", "")}, []string{"y>x of2 copy=true"}},
+		"an id is used again":     {[]fsm.TableMove{move(1, "lost", "z")}, []string{">z of1 copy=true"}},
 		"both":                    {[]fsm.TableMove{move(1, "x", "z"), move(2, "y", "x")}, []string{">z of1 copy=true", "y> copy=false", "x>x of2 copy=true"}},
 	} {
 		var got []string

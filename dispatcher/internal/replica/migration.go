@@ -19,7 +19,8 @@ import (
 //   - No table's failure fails the barrier, which would stop the whole changefeed. Each table ends in one of three states,
 //     and its gap says which.
 //   - Rows that the changefeed did not write are never changed, unless the step has the user's request to replace or merge
-//     them. Neither is a table that another changefeed has claimed. Such a table is called protected.
+//     them. Neither are rows that it has replicated from another table of the same name, nor a table that another changefeed has
+//     claimed. Such a table is called protected.
 //
 // For each step, the sink tries these in order, and rolls a failed attempt back to a savepoint:
 //
@@ -47,7 +48,7 @@ type target struct {
 	name   string
 	// unusable, if set, is why the sink cannot use the name. The other fields are then unset, except for source.
 	unusable *dispatcher.Gap
-	// protected is set if the table has rows that this changefeed did not write, or belongs to another changefeed.
+	// protected is set if the table has rows that did not come from the source's table, or belongs to another changefeed.
 	protected bool
 	// staleSinceMS is from the gaps, also from those under the old name of a renamed table.
 	staleSinceMS int64
@@ -171,10 +172,19 @@ func (e *Event) applyStep(ctx context.Context, s *schema.Step) error {
 	if moved {
 		to.protected, to.gaps, to.staleSinceMS = false, nil, from.staleSinceMS
 		to.registration.record = from.registration.record
+	} else if s.From != s.To && e.keepsLostTable(to) {
+		to.protected = true
 	}
 	gap, err := e.update(ctx, to, s, reset || to.wasDropped())
 	e.updates = append(e.updates, gapUpdate{source: s.To, name: to.name, gap: gap})
 	return err
+}
+
+// keepsLostTable reports whether the rows under a name that is new at the source may be the only copy of another table. A logged drop or
+// rename would have removed them, so that table has vanished without a trace, as it does when the source is restored. The rows are known to
+// be expendable only if an earlier run wrote them after this barrier, or if they are marked as outdated.
+func (e *Event) keepsLostTable(t *target) bool {
+	return t.rows && !e.Replayed && !hasReason(t.gaps, dispatcher.ReasonCopyNeeded)
 }
 
 // vacate handles a table that loses its name. It renames the replica if the step has a new name and the rename succeeds,

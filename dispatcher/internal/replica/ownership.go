@@ -79,7 +79,7 @@ func copyCommand(changefeed string, table fsm.TableRef) string {
 }
 
 func hasRowsGap(changefeed, name string, source fsm.TableRef) dispatcher.Gap {
-	return dispatcher.Gap{Reason: dispatcher.ReasonSinkHasRows, Detail: advice.Sayf("table %s at the sink has rows that this changefeed did not write", name).
+	return dispatcher.Gap{Reason: dispatcher.ReasonSinkHasRows, Detail: advice.Sayf("table %s at the sink has rows that were not replicated from the source's table", name).
 		Next("run %s to replace them, or add `--existing-rows merge` to keep them", copyCommand(changefeed, source)).String()}
 }
 

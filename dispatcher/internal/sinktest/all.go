@@ -65,6 +65,7 @@ func All(t *testing.T, fixture func(testing.TB) *Fixture, only ...string) {
 		{"a migration skips a table", migrationSkipsATable},
 		{"a migration with forged types", forgedTypes},
 		{"texts that look like SQL", awkwardTexts},
+		{"a migration spares a lost table", migrationSparesALostTable},
 		{"a migration is replayed", migrationReplayed},
 		{"a migration is interrupted", migrationInterrupted},
 		{"a mark survives a rename", markSurvivesRename},

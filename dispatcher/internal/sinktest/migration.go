@@ -120,6 +120,25 @@ func migrationSparesForeignRows(t *testing.T, p *Fixture) {
 	require.Equal(t, "9|user", p.rows(t, "altered", "id", "v"), "a merge converts no value")
 }
 
+// migrationSparesALostTable: a table that gets the name of one whose end was not logged replaces its rows only on request.
+func migrationSparesALostTable(t *testing.T, p *Fixture) {
+	f := NewTracked(t, p)
+	for _, name := range []string{"created", "renamed", "replaced", "t"} {
+		f.Replica(name, Plain, Put(1, "only"))
+	}
+	f.Migrate(Step("", "created", Plain), Step("t", "renamed", Plain), Recopy("replaced", Plain, schema.CopyOwn))
+	require.Equal(t, Copying, State(t, f.Follow("replaced")))
+	f.Migrate(Recopy("created", Plain, schema.CopyOwn))
+	for _, name := range []string{"created", "renamed"} {
+		require.Equal(t, dispatcher.ReasonSinkHasRows, State(t, f.Follow(name)), name)
+		require.Equal(t, "1|only", p.rows(t, name, "id", "v"), name)
+	}
+
+	f.Migrate(Recopy("created", Plain, schema.CopyReplace))
+	require.Equal(t, Copying, State(t, f.Follow("created")))
+	require.Empty(t, p.rows(t, "created", "id"))
+}
+
 // migrationSkipsATable: a table that cannot be replicated stops no other, and starts again with its next step.
 func migrationSkipsATable(t *testing.T, p *Fixture) {
 	f := NewTracked(t, p)

@@ -161,7 +161,7 @@ func TestARestoredSourceCostsNoReplica(t *testing.T) {
 	f.source = source.db
 	f.wait(t)
 	source.snapshot(t, true)
-	source.exec(t, ordersAs("invoices"), "SELECT pg_logical_emit_message(true, 'noise', repeat('x', 1 << 20))")
+	source.exec(t, ordersAs("invoices"), ordersAs("refunds"), "SELECT pg_logical_emit_message(true, 'noise', repeat('x', 1 << 20))")
 	f.requireEqualAfterWait(t)
 
 	source.restore(t)
@@ -183,8 +183,16 @@ func TestARestoredSourceCostsNoReplica(t *testing.T) {
 		return nil
 	})
 	f.follow(t, f.awaitConcern(t, "public.invoices", "UNKNOWN_TABLE").Command)
-	f.requireEqualAfterWait(t, "orders")
-	require.Equal(t, "2", f.sink.value(t, "SELECT count(*) FROM invoices"))
+	// The application's migrations create both tables again: one that the changefeed still lists, and one that it has dropped.
+	source.exec(t, "CREATE TABLE invoices (id int PRIMARY KEY, v text)", "CREATE TABLE refunds (id int PRIMARY KEY, v text)",
+		"INSERT INTO invoices VALUES (1, 'new'); INSERT INTO refunds VALUES (1, 'new')")
+	for _, table := range []string{"invoices", "refunds"} {
+		skipped := f.awaitSkipped(t, table)
+		require.Equal(t, "SINK_HAS_ROWS", skipped.Reason)
+		require.Equal(t, "2", f.sink.value(t, "SELECT count(*) FROM "+table+" WHERE v <> 'new'"))
+		f.follow(t, skipped.Detail)
+	}
+	f.requireEqualAfterWait(t)
 }
 
 func TestRestartsOfTheSourceNeedNeitherACommandNorACopy(t *testing.T) {

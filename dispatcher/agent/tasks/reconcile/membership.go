@@ -56,7 +56,7 @@ func (c *comparison) checkKnown(k *weirv1.KnownTable, t *catalog.Table) {
 		return // the table was added before its creation, and its dispatcher reports that
 	}
 	if c.source.ByName[name] != nil {
-		d.NextStep += " Another table has the name now, and replaces those rows when it joins the changefeed."
+		d.NextStep += " Another table has the name now, and replaces those rows if you add or copy it."
 	}
 	c.add(d, id)
 }
