@@ -1,5 +1,7 @@
 package fsm
 
+import "slices"
+
 // The spans of a table are replicated by different dispatchers, each at its own pace. A schema change must nevertheless reach the
 // sink after all rows that precede it in the source's log, and before all rows that follow it. The dispatchers therefore meet at
 // a barrier, and any of them may be moved, split, merged or lost while it waits there.
@@ -100,18 +102,27 @@ func (s *State) markDirty(key BarrierKey) {
 
 // settleBarriers advances the dirty barriers until none can make progress.
 func (s *State) settleBarriers(x entryContext) {
+	var granted []BarrierKey
 	for len(s.dirty) > 0 {
 		key := s.dirty[0]
 		s.dirty = s.dirty[1:]
 		delete(s.isDirty, key)
-		if b, open := s.Barrier(key); open {
-			s.settle(b, x)
+		if b, open := s.Barrier(key); open && s.settle(b, x) {
+			granted = append(granted, key)
+		}
+	}
+	// Storing a changefeed hashes its whole scope, which can name every table. Taking the newest barrier first stores it only once.
+	slices.SortFunc(granted, compareBarrierKeys)
+	for _, key := range slices.Backward(granted) {
+		if feed, _ := s.ChangefeedByID(key.Changefeed); feed.Granted.Less(key.At) {
+			feed.Granted = key.At
+			s.setChangefeed(feed)
 		}
 	}
 }
 
 // settle takes the step that a barrier's tally allows, if any: it grants the write permission, or ends the barrier.
-func (s *State) settle(b Barrier, x entryContext) {
+func (s *State) settle(b Barrier, x entryContext) (granted bool) {
 	sum := s.tallies.get(b.Key)
 	switch {
 	case b.Status == BarrierInWriting: // only the holder's report or the end of its placement can advance it
@@ -126,8 +137,9 @@ func (s *State) settle(b Barrier, x entryContext) {
 		b.Notes = "everybody whom it concerned has gone"
 		s.endBarrier(b, BarrierVoid, x)
 	case b.Status == BarrierCollecting && sum.behind == 0:
-		s.grantPermission(b, x)
+		return s.grantPermission(b, x)
 	}
+	return false
 }
 
 func (s *State) endBarrier(b Barrier, result BarrierResult, x entryContext) {
@@ -137,21 +149,20 @@ func (s *State) endBarrier(b Barrier, result BarrierResult, x entryContext) {
 
 // grantPermission issues a write permission to the trigger if it participates, otherwise to the eligible dispatcher with the
 // lowest id. It does nothing while no dispatcher is eligible; see canWrite.
-func (s *State) grantPermission(b Barrier, x entryContext) {
+func (s *State) grantPermission(b Barrier, x entryContext) (granted bool) {
 	feed, _ := s.ChangefeedByID(b.Key.Changefeed)
 	if feed.Status != ChangefeedRunning || (b.Spec.TriggerTakesPart() && !b.TriggerSaid) {
-		return
+		return false
 	}
 	row, ok := s.writerOf(feed, b)
 	if !ok {
-		return
+		return false
 	}
 	b.Status, b.GrantedAt, b.NotBegun, b.Unknown = BarrierInWriting, x.index, false, false
 	b.Permission++
 	b.Writer, b.WriterEpoch, b.WriterIncarnation = row.ID, row.Epoch, row.Incarnation
 	s.setBarrier(b)
-	feed.Granted = feed.Granted.Max(b.Key.At)
-	s.setChangefeed(feed)
+	return true
 }
 
 func (s *State) writerOf(feed Changefeed, b Barrier) (Dispatcher, bool) {
