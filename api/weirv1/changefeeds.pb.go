@@ -938,7 +938,7 @@ type Changefeed struct {
 	Barriers uint32 `protobuf:"varint,24,opt,name=barriers,proto3" json:"barriers,omitempty"`
 	// Not set for a running changefeed in a stale read from a follower.
 	Health *ChangefeedHealth `protobuf:"bytes,25,opt,name=health,proto3" json:"health,omitempty"`
-	// Not set if the changefeed's tables were all given by name, or were selected below feature level 4.
+	// Not set if the changefeed's tables were all given by name, or if it is too old to have stored its patterns.
 	Patterns *TablePatterns `protobuf:"bytes,26,opt,name=patterns,proto3" json:"patterns,omitempty"`
 	// Not set without a schedule and before the first verification.
 	Verification *VerificationStatus `protobuf:"bytes,27,opt,name=verification,proto3" json:"verification,omitempty"`
@@ -1265,10 +1265,9 @@ type CreateChangefeedRequest struct {
 	// Patterns of tables that neither match a pattern in tables nor join later. Stored as the source URI's option exclude.
 	// Needs pgoutput.
 	Exclude []string `protobuf:"bytes,14,rep,name=exclude,proto3" json:"exclude,omitempty"`
-	// Planning adds the patterns in tables, so only a client that expands patterns itself needs this. Ignored below feature
-	// level 4. Without patterns, a built-in source replicates only the named tables.
-	Patterns *TablePatterns `protobuf:"bytes,15,opt,name=patterns,proto3" json:"patterns,omitempty"`
-	// Needs feature level 4.
+	// Planning adds the patterns in tables, so only a client that expands patterns itself needs this. Without patterns, a built-in
+	// source replicates only the named tables.
+	Patterns      *TablePatterns  `protobuf:"bytes,15,opt,name=patterns,proto3" json:"patterns,omitempty"`
 	Placement     *PlacementRules `protobuf:"bytes,16,opt,name=placement,proto3" json:"placement,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1984,7 +1983,7 @@ type UpdateChangefeedRequest struct {
 	SyncPointEvery *uint64 `protobuf:"varint,4,opt,name=sync_point_every,json=syncPointEvery,proto3,oneof" json:"sync_point_every,omitempty"`
 	// An agent checks that the new source URI is valid and allowed.
 	Validate bool `protobuf:"varint,5,opt,name=validate,proto3" json:"validate,omitempty"`
-	// URI of a sqlite, postgres or mysql sink; unchanged if empty. It needs feature level 4 and an agent, which checks that the
+	// URI of a sqlite, postgres or mysql sink; unchanged if empty. It needs an agent, which checks that the
 	// sink has everything that the changefeed has written so far (SINK_NOT_REPLICA).
 	Sink          string `protobuf:"bytes,6,opt,name=sink,proto3" json:"sink,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2128,7 +2127,7 @@ type ResumeChangefeedRequest struct {
 	Force bool `protobuf:"varint,4,opt,name=force,proto3" json:"force,omitempty"`
 	// An agent checks that from is not beyond the end of a PostgreSQL source's WAL.
 	Validate bool `protobuf:"varint,5,opt,name=validate,proto3" json:"validate,omitempty"`
-	// Replace the replication slot, and copy all tables again in a new run. It needs feature level 4 and an agent, and excludes from.
+	// Replace the replication slot, and copy all tables again in a new run. It needs an agent, and excludes from.
 	Recopy        bool `protobuf:"varint,6,opt,name=recopy,proto3" json:"recopy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

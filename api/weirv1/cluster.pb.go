@@ -783,7 +783,7 @@ type GetServerStatusResponse struct {
 	HttpAddress string `protobuf:"bytes,9,opt,name=http_address,json=httpAddress,proto3" json:"http_address,omitempty"`
 	// The servers that a call passes from this one to the leader, including both; empty if this server knows no way there.
 	LeaderPath []string `protobuf:"bytes,10,rep,name=leader_path,json=leaderPath,proto3" json:"leader_path,omitempty"`
-	// The server's wall clock in Unix milliseconds; 0 from releases up to 0.4.0.
+	// The server's wall clock in Unix milliseconds.
 	WallUnixMs int64 `protobuf:"varint,11,opt,name=wall_unix_ms,json=wallUnixMs,proto3" json:"wall_unix_ms,omitempty"`
 	// The nodes that this server is turning away. Set only for other servers, which report them as concerns.
 	RejectedNodes []*RejectedNodes `protobuf:"bytes,12,rep,name=rejected_nodes,json=rejectedNodes,proto3" json:"rejected_nodes,omitempty"`

@@ -203,7 +203,7 @@ type RequestHeader struct {
 	By string `protobuf:"bytes,3,opt,name=by,proto3" json:"by,omitempty"`
 	// Optional, at most 64 bytes. It identifies the request in place of its body: the same id and fingerprint return the original
 	// verdict whatever the body is. Set it if the body depends on earlier reads, and may therefore differ in a retry. It must be
-	// different for every different request. It is ignored below feature level 4, and not allowed in the requests of nodes.
+	// different for every different request. It is not allowed in the requests of nodes.
 	Fingerprint   string `protobuf:"bytes,4,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -602,7 +602,7 @@ func (x *Digest) GetB() uint64 {
 	return 0
 }
 
-// ErrorParts is a failure's message in parts. A node sends it beside the line of text that older servers read. Errors of calls have
+// ErrorParts is a failure's message in parts. A node sends it beside the same message as a line of text. Errors of calls have
 // the same parts in the metadata of their ErrorInfo.
 type ErrorParts struct {
 	state protoimpl.MessageState `protogen:"open.v1"`

@@ -376,7 +376,7 @@ type Progress struct {
 	StaleSinceUnixMs int64 `protobuf:"varint,17,opt,name=stale_since_unix_ms,json=staleSinceUnixMs,proto3" json:"stale_since_unix_ms,omitempty"`
 	// Optional. The parts of stall_detail.
 	Stall *ErrorParts `protobuf:"bytes,18,opt,name=stall,proto3" json:"stall,omitempty"`
-	// The cursors that a shard has opened and that its Work.cursors lacks, in the same form. They are recorded from feature level 7 on.
+	// The cursors that a shard has opened and that its Work.cursors lacks, in the same form.
 	Cursors string `protobuf:"bytes,19,opt,name=cursors,proto3" json:"cursors,omitempty"`
 	// How long a shard's work has waited, as its application has last measured. It is apart from lag_ms, which also steers the scheduler.
 	ShardLagMs    *uint64 `protobuf:"varint,20,opt,name=shard_lag_ms,json=shardLagMs,proto3,oneof" json:"shard_lag_ms,omitempty"`

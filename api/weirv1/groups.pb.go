@@ -440,7 +440,7 @@ type Owner struct {
 	Token uint64 `protobuf:"varint,4,opt,name=token,proto3" json:"token,omitempty"`
 	// The id by which operators, history and explanations refer to the shard.
 	Dispatcher uint64 `protobuf:"varint,5,opt,name=dispatcher,proto3" json:"dispatcher,omitempty"`
-	// The shard has the keys whose hash, modulo this count, is its name. It is 0 for a named shard, and from servers up to release 0.3.0.
+	// The shard has the keys whose hash, modulo this count, is its name. It is 0 for a named shard.
 	Count uint32 `protobuf:"varint,6,opt,name=count,proto3" json:"count,omitempty"`
 	// The worker has registered with RegisterRequest.receipts, so a response without a receipt does not come from it.
 	Receipts bool `protobuf:"varint,7,opt,name=receipts,proto3" json:"receipts,omitempty"`
@@ -823,9 +823,9 @@ type CreateGroupRequest struct {
 	// The first named shards, as in ChangeShardsRequest.add.
 	Shards    []string        `protobuf:"bytes,4,rep,name=shards,proto3" json:"shards,omitempty"`
 	Placement *PlacementRules `protobuf:"bytes,5,opt,name=placement,proto3" json:"placement,omitempty"`
-	// The most shards that one worker may have; 0 for no limit. A limit needs feature level 5.
+	// The most shards that one worker may have; 0 for no limit.
 	MaxShardsPerWorker uint32 `protobuf:"varint,6,opt,name=max_shards_per_worker,json=maxShardsPerWorker,proto3" json:"max_shards_per_worker,omitempty"`
-	// Protect the group from removal. This needs feature level 6.
+	// Protect the group from removal.
 	Protected     bool `protobuf:"varint,7,opt,name=protected,proto3" json:"protected,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1347,7 +1347,7 @@ type ChangeShardsRequest struct {
 	Add []string `protobuf:"bytes,3,rep,name=add,proto3" json:"add,omitempty"`
 	// Shards to stop and remove. Each must exist.
 	Remove []string `protobuf:"bytes,4,rep,name=remove,proto3" json:"remove,omitempty"`
-	// Shards to stop until ResumeGroup. Each must exist, and the other lists must be empty. Needs feature level 7.
+	// Shards to stop until ResumeGroup. Each must exist, and the other lists must be empty.
 	Park          []string `protobuf:"bytes,5,rep,name=park,proto3" json:"park,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2027,7 +2027,7 @@ type ListShardsRequest struct {
 	PageToken string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// List only the shards that are not working.
 	NotRunning bool `protobuf:"varint,5,opt,name=not_running,json=notRunning,proto3" json:"not_running,omitempty"`
-	// List only the shard with this name. Servers up to release 0.3.0 ignore it.
+	// List only the shard with this name.
 	Shard         string `protobuf:"bytes,6,opt,name=shard,proto3" json:"shard,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -39,8 +39,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // Groups manages shard groups. A group is a set of independent shards, each of which is owned by at most one of the workers that
-// have joined the group. Each shard is a dispatcher, so moves, pins, history and explanations apply to it. The mutations need
-// feature level 4.
+// have joined the group. Each shard is a dispatcher, so moves, pins, history and explanations apply to it.
 type GroupsClient interface {
 	// CreateGroup creates a group. Groups and changefeeds share one namespace.
 	CreateGroup(ctx context.Context, in *CreateGroupRequest, opts ...grpc.CallOption) (*CreateGroupResponse, error)
@@ -53,7 +52,7 @@ type GroupsClient interface {
 	// ChangeShards adds and removes named shards, or parks shards of any group.
 	ChangeShards(ctx context.Context, in *ChangeShardsRequest, opts ...grpc.CallOption) (*ChangeShardsResponse, error)
 	// ResizeGroup changes the count of a group, or its automatic resizing. The scheduler then splits and merges the shards while the
-	// others keep working. It needs feature level 5, and workers that have declared RegisterRequest.resizable.
+	// others keep working. It needs workers that have declared RegisterRequest.resizable.
 	ResizeGroup(ctx context.Context, in *ResizeGroupRequest, opts ...grpc.CallOption) (*ResizeGroupResponse, error)
 	// Reshard splits one shard or merges several, under the same conditions.
 	Reshard(ctx context.Context, in *ReshardRequest, opts ...grpc.CallOption) (*ReshardResponse, error)
@@ -224,8 +223,7 @@ type Groups_WatchOwnersClient = grpc.ServerStreamingClient[WatchOwnersResponse]
 // for forward compatibility.
 //
 // Groups manages shard groups. A group is a set of independent shards, each of which is owned by at most one of the workers that
-// have joined the group. Each shard is a dispatcher, so moves, pins, history and explanations apply to it. The mutations need
-// feature level 4.
+// have joined the group. Each shard is a dispatcher, so moves, pins, history and explanations apply to it.
 type GroupsServer interface {
 	// CreateGroup creates a group. Groups and changefeeds share one namespace.
 	CreateGroup(context.Context, *CreateGroupRequest) (*CreateGroupResponse, error)
@@ -238,7 +236,7 @@ type GroupsServer interface {
 	// ChangeShards adds and removes named shards, or parks shards of any group.
 	ChangeShards(context.Context, *ChangeShardsRequest) (*ChangeShardsResponse, error)
 	// ResizeGroup changes the count of a group, or its automatic resizing. The scheduler then splits and merges the shards while the
-	// others keep working. It needs feature level 5, and workers that have declared RegisterRequest.resizable.
+	// others keep working. It needs workers that have declared RegisterRequest.resizable.
 	ResizeGroup(context.Context, *ResizeGroupRequest) (*ResizeGroupResponse, error)
 	// Reshard splits one shard or merges several, under the same conditions.
 	Reshard(context.Context, *ReshardRequest) (*ReshardResponse, error)

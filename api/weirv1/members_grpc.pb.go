@@ -29,7 +29,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Members changes which servers form the cluster. Join and RemoveServer need feature level 3.
+// Members changes which servers form the cluster.
 type MembersClient interface {
 	// ListMembers returns the servers. Only the leader knows their progress, so a stale read may omit it.
 	ListMembers(ctx context.Context, in *ListMembersRequest, opts ...grpc.CallOption) (*ListMembersResponse, error)
@@ -94,7 +94,7 @@ func (c *membersClient) TransferLeadership(ctx context.Context, in *TransferLead
 // All implementations must embed UnimplementedMembersServer
 // for forward compatibility.
 //
-// Members changes which servers form the cluster. Join and RemoveServer need feature level 3.
+// Members changes which servers form the cluster.
 type MembersServer interface {
 	// ListMembers returns the servers. Only the leader knows their progress, so a stale read may omit it.
 	ListMembers(context.Context, *ListMembersRequest) (*ListMembersResponse, error)

@@ -29,8 +29,7 @@ const (
 //
 // Monitoring configures the health rules, and reports their result for single spans.
 type MonitoringClient interface {
-	// SetLagThreshold sets the lag above which a changefeed is degraded. The changefeed need not be paused. It needs feature
-	// level 4.
+	// SetLagThreshold sets the lag above which a changefeed is degraded. The changefeed need not be paused.
 	SetLagThreshold(ctx context.Context, in *SetLagThresholdRequest, opts ...grpc.CallOption) (*SetLagThresholdResponse, error)
 	// ListTroubledSpans lists the dispatchers of running changefeeds that are not simply streaming. Only the leader knows them,
 	// so a stale read at another server lists none.
@@ -71,8 +70,7 @@ func (c *monitoringClient) ListTroubledSpans(ctx context.Context, in *ListTroubl
 //
 // Monitoring configures the health rules, and reports their result for single spans.
 type MonitoringServer interface {
-	// SetLagThreshold sets the lag above which a changefeed is degraded. The changefeed need not be paused. It needs feature
-	// level 4.
+	// SetLagThreshold sets the lag above which a changefeed is degraded. The changefeed need not be paused.
 	SetLagThreshold(context.Context, *SetLagThresholdRequest) (*SetLagThresholdResponse, error)
 	// ListTroubledSpans lists the dispatchers of running changefeeds that are not simply streaming. Only the leader knows them,
 	// so a stale read at another server lists none.

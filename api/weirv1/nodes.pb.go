@@ -98,7 +98,7 @@ type Node struct {
 	ClockClass uint32 `protobuf:"varint,6,opt,name=clock_class,json=clockClass,proto3" json:"clock_class,omitempty"`
 	Protocol   uint32 `protobuf:"varint,7,opt,name=protocol,proto3" json:"protocol,omitempty"`
 	BootId     string `protobuf:"bytes,8,opt,name=boot_id,json=bootId,proto3" json:"boot_id,omitempty"`
-	// Index of the last log entry that granted or renewed the lease. From feature level 4 on, most renewals need no entry.
+	// Index of the last log entry that granted or renewed the lease. Most renewals need no entry.
 	LastTick uint64 `protobuf:"varint,9,opt,name=last_tick,json=lastTick,proto3" json:"last_tick,omitempty"`
 	// Log index and state-machine time of its registration.
 	RegisteredAt uint64 `protobuf:"varint,10,opt,name=registered_at,json=registeredAt,proto3" json:"registered_at,omitempty"`
@@ -126,8 +126,7 @@ type Node struct {
 	Weight uint32 `protobuf:"varint,22,opt,name=weight,proto3" json:"weight,omitempty"`
 	// The shard group that the node has joined; empty for a node that runs changefeeds.
 	Group string `protobuf:"bytes,23,opt,name=group,proto3" json:"group,omitempty"`
-	// What a live node has declared to the leader. Both are empty if the server is not the leader, and the version also for nodes of
-	// releases up to 0.3.0.
+	// What a live node has declared to the leader. Both are empty if the server is not the leader.
 	Version      string   `protobuf:"bytes,24,opt,name=version,proto3" json:"version,omitempty"`
 	Capabilities []string `protobuf:"bytes,25,rep,name=capabilities,proto3" json:"capabilities,omitempty"`
 	// How long after the end of its lease a worker may continue fenced work; 0 if it stops with its lease.

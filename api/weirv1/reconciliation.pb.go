@@ -114,7 +114,7 @@ type Reconciliation struct {
 	Patterns  *TablePatterns         `protobuf:"bytes,3,opt,name=patterns,proto3" json:"patterns,omitempty"`
 	Watermark *Position              `protobuf:"bytes,4,opt,name=watermark,proto3" json:"watermark,omitempty"`
 	Running   bool                   `protobuf:"varint,5,opt,name=running,proto3" json:"running,omitempty"`
-	// The cluster has feature level 5. Otherwise it knows tables only by name, and the remaining fields are not set.
+	// Identify the known tables by their ids at the source, and not only by name.
 	StoresIds bool `protobuf:"varint,6,opt,name=stores_ids,json=storesIds,proto3" json:"stores_ids,omitempty"`
 	// From an earlier result.
 	Origin string `protobuf:"bytes,7,opt,name=origin,proto3" json:"origin,omitempty"`

@@ -28,7 +28,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Revocations withdraws access from certificates by their name. Revoke and Unrevoke need feature level 4.
+// Revocations withdraws access from certificates by their name.
 type RevocationsClient interface {
 	// Revoke denies access to every certificate with the name, and closes its streams and connections. Revoking a name again
 	// changes nothing. The caller's own name and those of the cluster's members are rejected with REVOCATION_UNSAFE.
@@ -81,7 +81,7 @@ func (c *revocationsClient) ListRevocations(ctx context.Context, in *ListRevocat
 // All implementations must embed UnimplementedRevocationsServer
 // for forward compatibility.
 //
-// Revocations withdraws access from certificates by their name. Revoke and Unrevoke need feature level 4.
+// Revocations withdraws access from certificates by their name.
 type RevocationsServer interface {
 	// Revoke denies access to every certificate with the name, and closes its streams and connections. Revoking a name again
 	// changes nothing. The caller's own name and those of the cluster's members are rejected with REVOCATION_UNSAFE.

@@ -30,7 +30,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Scheduling controls where dispatchers run. Its mutations need feature level 4. They only change the rules: the scheduler
+// Scheduling controls where dispatchers run. Its mutations only change the rules: the scheduler
 // moves the dispatchers afterwards.
 type SchedulingClient interface {
 	// ConfigureNode changes a node's labels and weight, which outlast its incarnations. The node need not be live.
@@ -110,7 +110,7 @@ func (c *schedulingClient) GetPlan(ctx context.Context, in *GetPlanRequest, opts
 // All implementations must embed UnimplementedSchedulingServer
 // for forward compatibility.
 //
-// Scheduling controls where dispatchers run. Its mutations need feature level 4. They only change the rules: the scheduler
+// Scheduling controls where dispatchers run. Its mutations only change the rules: the scheduler
 // moves the dispatchers afterwards.
 type SchedulingServer interface {
 	// ConfigureNode changes a node's labels and weight, which outlast its incarnations. The node need not be live.

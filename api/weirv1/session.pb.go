@@ -376,20 +376,17 @@ type RegisterRequest struct {
 	// lock identified by lock_device and lock_inode, which a process releases only on exit.
 	Gone uint64 `protobuf:"varint,12,opt,name=gone,proto3" json:"gone,omitempty"`
 	// Labels to add to the node or replace, and its weight unless 0, as in Scheduling.ConfigureNode. They apply before the
-	// incarnation gets work, and need feature level 4.
+	// incarnation gets work.
 	Labels map[string]string `protobuf:"bytes,13,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Weight uint32            `protobuf:"varint,14,opt,name=weight,proto3" json:"weight,omitempty"`
 	// The shard group to join, which need not exist yet. The node's name must then be GROUP/NAME. It gets only that group's shards.
-	// This needs feature level 4.
 	Group string `protobuf:"bytes,15,opt,name=group,proto3" json:"group,omitempty"`
-	// How long a move waits for this worker to warm up before it stops the old owner; at most 600000. It is ignored below feature
-	// level 5.
+	// How long a move waits for this worker to warm up before it stops the old owner; at most 600000.
 	WarmUpMs uint32 `protobuf:"varint,16,opt,name=warm_up_ms,json=warmUpMs,proto3" json:"warm_up_ms,omitempty"`
 	// The worker uses each shard's own count, so its group may be resized. A group that has been resized rejects any other worker with
-	// GROUP_RESIZED. It is ignored below feature level 5.
+	// GROUP_RESIZED.
 	Resizable bool `protobuf:"varint,17,opt,name=resizable,proto3" json:"resizable,omitempty"`
-	// The server at the address gives a receipt for each request that is routed to it, as the Go package shards/service does. It is
-	// ignored below feature level 6.
+	// The server at the address gives a receipt for each request that is routed to it, as the Go package shards/service does.
 	Receipts bool `protobuf:"varint,18,opt,name=receipts,proto3" json:"receipts,omitempty"`
 	// How long after the end of its lease the worker would like to continue fenced work; at most 86400000. Such a worker must claim each
 	// shard at its store before it reports the shard as running.
@@ -571,10 +568,9 @@ type RegisterResponse struct {
 	// The cluster's tick and heartbeat intervals.
 	TickMs      uint32 `protobuf:"varint,5,opt,name=tick_ms,json=tickMs,proto3" json:"tick_ms,omitempty"`
 	HeartbeatMs uint32 `protobuf:"varint,6,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"`
-	// The group that the node has joined. Servers of releases 0.1.0 and 0.2.0 ignore RegisterRequest.group, and would send the
-	// node changefeeds. A worker must therefore not open a session unless this is its group.
+	// The group that the node has joined.
 	Group string `protobuf:"bytes,7,opt,name=group,proto3" json:"group,omitempty"`
-	// The failsafe limit that the cluster has recorded. It is 0 below feature level 6, and the worker must then stop with its lease.
+	// The failsafe limit that the cluster has recorded. If it is 0, the worker must stop with its lease.
 	FailsafeMs    uint32 `protobuf:"varint,8,opt,name=failsafe_ms,json=failsafeMs,proto3" json:"failsafe_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -850,9 +846,9 @@ type ReportExitRequest struct {
 	Incarnation uint64                 `protobuf:"varint,3,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	// Boot id of the supervisor's host.
 	BootId string `protobuf:"bytes,4,opt,name=boot_id,json=bootId,proto3" json:"boot_id,omitempty"`
-	// The shard whose code has ended a worker's process, if the process has left its name. Ignored below feature level 6.
+	// The shard whose code has ended a worker's process, if the process has left its name.
 	Shard string `protobuf:"bytes,5,opt,name=shard,proto3" json:"shard,omitempty"`
-	// One line on how that process has ended, if known. Ignored below feature level 6.
+	// One line on how that process has ended, if known.
 	Cause         string `protobuf:"bytes,6,opt,name=cause,proto3" json:"cause,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -986,7 +982,7 @@ type Hello struct {
 	// with two empty lists gets only changefeeds that no node with a list supports.
 	SourceSchemes []string `protobuf:"bytes,5,rep,name=source_schemes,json=sourceSchemes,proto3" json:"source_schemes,omitempty"`
 	SinkSchemes   []string `protobuf:"bytes,6,rep,name=sink_schemes,json=sinkSchemes,proto3" json:"sink_schemes,omitempty"`
-	// The version of the node's program or library, for display. Nodes of releases up to 0.3.0 send none.
+	// The version of the node's program or library, for display. It is optional.
 	Version string `protobuf:"bytes,7,opt,name=version,proto3" json:"version,omitempty"`
 	// What the node can do beyond the first version of this protocol; see docs/reference/protocol.md. Unknown names are only displayed.
 	Capabilities  []string `protobuf:"bytes,8,rep,name=capabilities,proto3" json:"capabilities,omitempty"`
@@ -1171,7 +1167,7 @@ type Heartbeat struct {
 	Leaving bool `protobuf:"varint,12,opt,name=leaving,proto3" json:"leaving,omitempty"`
 	// Set by a worker that serves requests.
 	Traffic *Traffic `protobuf:"bytes,13,opt,name=traffic,proto3" json:"traffic,omitempty"`
-	// Set by a worker after release 0.5.0.
+	// Set by a worker.
 	Watchers      *Watchers `protobuf:"bytes,14,opt,name=watchers,proto3" json:"watchers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1814,7 +1810,7 @@ type BarrierReport struct {
 	Earlier *Position `protobuf:"bytes,8,opt,name=earlier,proto3" json:"earlier,omitempty"`
 	// Set for WAITING.
 	Spec *BarrierSpec `protobuf:"bytes,9,opt,name=spec,proto3" json:"spec,omitempty"`
-	// For the trigger dispatcher's WAITING, if its source identifies tables by id. From feature level 5 on, they replace the spec's
+	// For the trigger dispatcher's WAITING, if its source identifies tables by id. They replace the spec's
 	// drop, add and rename.
 	Traces        []*TableTrace `protobuf:"bytes,10,rep,name=traces,proto3" json:"traces,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2274,7 +2270,7 @@ type Work struct {
 	// Sync points occur only after this position.
 	SyncPointAfter *Position `protobuf:"bytes,15,opt,name=sync_point_after,json=syncPointAfter,proto3" json:"sync_point_after,omitempty"`
 	// Set if earlier placements have written the span from this position up to start, so a sink that lacks this has lost
-	// commits. Never set below feature level 4.
+	// commits.
 	Origin *Position `protobuf:"bytes,16,opt,name=origin,proto3" json:"origin,omitempty"`
 	// Set for a shard of a group, whose worker needs none of the fields above.
 	Group string `protobuf:"bytes,17,opt,name=group,proto3" json:"group,omitempty"`

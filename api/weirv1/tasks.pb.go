@@ -55,7 +55,7 @@ const (
 	TaskKind_TASK_KIND_LIST_LEFTOVERS TaskKind = 13
 	// Delete a changefeed's metadata at a sink.
 	TaskKind_TASK_KIND_CLEAN_SINK TaskKind = 14
-	// The same as TASK_KIND_PLAN_TABLES, for a caller that depends on Task.preflight, which agents of release 0.2.0 ignore.
+	// The same as TASK_KIND_PLAN_TABLES, for a caller that depends on Task.preflight.
 	TaskKind_TASK_KIND_PREFLIGHT TaskKind = 15
 	// Return the tables that should have joined a changefeed in WAL that it could not read. start is the changefeed's start.
 	TaskKind_TASK_KIND_FIND_MISSED_TABLES TaskKind = 16
@@ -256,7 +256,7 @@ type Task struct {
 	// The changefeed's run, for a task that reads the sink's positions.
 	Run   uint64 `protobuf:"varint,40,opt,name=run,proto3" json:"run,omitempty"`
 	Slice *Slice `protobuf:"bytes,41,opt,name=slice,proto3" json:"slice,omitempty"`
-	// Also set for TASK_KIND_FIND_MISSED_TABLES, unless the leader is of release 0.3.0.
+	// Also set for TASK_KIND_FIND_MISSED_TABLES.
 	Reconciliation *Reconciliation      `protobuf:"bytes,60,opt,name=reconciliation,proto3" json:"reconciliation,omitempty"`
 	Repairs        []*CatalogDifference `protobuf:"bytes,61,rep,name=repairs,proto3" json:"repairs,omitempty"`
 	unknownFields  protoimpl.UnknownFields

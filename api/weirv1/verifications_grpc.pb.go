@@ -39,7 +39,7 @@ type VerificationsClient interface {
 	// new leader starts it over.
 	VerifyChangefeed(ctx context.Context, in *VerifyChangefeedRequest, opts ...grpc.CallOption) (*VerifyChangefeedResponse, error)
 	// ScheduleVerification has the leader verify a changefeed regularly, at a quarter of full speed. The changefeed need not be
-	// paused. It needs feature level 4, from which on the differences that any verification finds show in the changefeed's health.
+	// paused. The differences that any verification finds show in the changefeed's health.
 	ScheduleVerification(ctx context.Context, in *ScheduleVerificationRequest, opts ...grpc.CallOption) (*ScheduleVerificationResponse, error)
 }
 
@@ -96,7 +96,7 @@ type VerificationsServer interface {
 	// new leader starts it over.
 	VerifyChangefeed(context.Context, *VerifyChangefeedRequest) (*VerifyChangefeedResponse, error)
 	// ScheduleVerification has the leader verify a changefeed regularly, at a quarter of full speed. The changefeed need not be
-	// paused. It needs feature level 4, from which on the differences that any verification finds show in the changefeed's health.
+	// paused. The differences that any verification finds show in the changefeed's health.
 	ScheduleVerification(context.Context, *ScheduleVerificationRequest) (*ScheduleVerificationResponse, error)
 	mustEmbedUnimplementedVerificationsServer()
 }

@@ -7,8 +7,7 @@ from weir.v1 import groups_pb2 as weir_dot_v1_dot_groups__pb2
 
 class GroupsStub(object):
     """Groups manages shard groups. A group is a set of independent shards, each of which is owned by at most one of the workers that
-    have joined the group. Each shard is a dispatcher, so moves, pins, history and explanations apply to it. The mutations need
-    feature level 4.
+    have joined the group. Each shard is a dispatcher, so moves, pins, history and explanations apply to it.
     """
 
     def __init__(self, channel):
@@ -86,8 +85,7 @@ class GroupsStub(object):
 
 class GroupsServicer(object):
     """Groups manages shard groups. A group is a set of independent shards, each of which is owned by at most one of the workers that
-    have joined the group. Each shard is a dispatcher, so moves, pins, history and explanations apply to it. The mutations need
-    feature level 4.
+    have joined the group. Each shard is a dispatcher, so moves, pins, history and explanations apply to it.
     """
 
     def CreateGroup(self, request, context):
@@ -127,7 +125,7 @@ class GroupsServicer(object):
 
     def ResizeGroup(self, request, context):
         """ResizeGroup changes the count of a group, or its automatic resizing. The scheduler then splits and merges the shards while the
-        others keep working. It needs feature level 5, and workers that have declared RegisterRequest.resizable.
+        others keep working. It needs workers that have declared RegisterRequest.resizable.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -260,8 +258,7 @@ def add_GroupsServicer_to_server(servicer, server):
  # This class is part of an EXPERIMENTAL API.
 class Groups(object):
     """Groups manages shard groups. A group is a set of independent shards, each of which is owned by at most one of the workers that
-    have joined the group. Each shard is a dispatcher, so moves, pins, history and explanations apply to it. The mutations need
-    feature level 4.
+    have joined the group. Each shard is a dispatcher, so moves, pins, history and explanations apply to it.
     """
 
     @staticmethod

@@ -6,7 +6,7 @@ from weir.v1 import members_pb2 as weir_dot_v1_dot_members__pb2
 
 
 class MembersStub(object):
-    """Members changes which servers form the cluster. Join and RemoveServer need feature level 3.
+    """Members changes which servers form the cluster.
     """
 
     def __init__(self, channel):
@@ -38,7 +38,7 @@ class MembersStub(object):
 
 
 class MembersServicer(object):
-    """Members changes which servers form the cluster. Join and RemoveServer need feature level 3.
+    """Members changes which servers form the cluster.
     """
 
     def ListMembers(self, request, context):
@@ -101,7 +101,7 @@ def add_MembersServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class Members(object):
-    """Members changes which servers form the cluster. Join and RemoveServer need feature level 3.
+    """Members changes which servers form the cluster.
     """
 
     @staticmethod

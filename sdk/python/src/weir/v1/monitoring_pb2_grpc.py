@@ -32,8 +32,7 @@ class MonitoringServicer(object):
     """
 
     def SetLagThreshold(self, request, context):
-        """SetLagThreshold sets the lag above which a changefeed is degraded. The changefeed need not be paused. It needs feature
-        level 4.
+        """SetLagThreshold sets the lag above which a changefeed is degraded. The changefeed need not be paused.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

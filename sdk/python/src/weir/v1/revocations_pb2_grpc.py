@@ -6,7 +6,7 @@ from weir.v1 import revocations_pb2 as weir_dot_v1_dot_revocations__pb2
 
 
 class RevocationsStub(object):
-    """Revocations withdraws access from certificates by their name. Revoke and Unrevoke need feature level 4.
+    """Revocations withdraws access from certificates by their name.
     """
 
     def __init__(self, channel):
@@ -33,7 +33,7 @@ class RevocationsStub(object):
 
 
 class RevocationsServicer(object):
-    """Revocations withdraws access from certificates by their name. Revoke and Unrevoke need feature level 4.
+    """Revocations withdraws access from certificates by their name.
     """
 
     def Revoke(self, request, context):
@@ -84,7 +84,7 @@ def add_RevocationsServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class Revocations(object):
-    """Revocations withdraws access from certificates by their name. Revoke and Unrevoke need feature level 4.
+    """Revocations withdraws access from certificates by their name.
     """
 
     @staticmethod

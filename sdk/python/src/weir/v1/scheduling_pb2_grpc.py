@@ -6,7 +6,7 @@ from weir.v1 import scheduling_pb2 as weir_dot_v1_dot_scheduling__pb2
 
 
 class SchedulingStub(object):
-    """Scheduling controls where dispatchers run. Its mutations need feature level 4. They only change the rules: the scheduler
+    """Scheduling controls where dispatchers run. Its mutations only change the rules: the scheduler
     moves the dispatchers afterwards.
     """
 
@@ -44,7 +44,7 @@ class SchedulingStub(object):
 
 
 class SchedulingServicer(object):
-    """Scheduling controls where dispatchers run. Its mutations need feature level 4. They only change the rules: the scheduler
+    """Scheduling controls where dispatchers run. Its mutations only change the rules: the scheduler
     moves the dispatchers afterwards.
     """
 
@@ -122,7 +122,7 @@ def add_SchedulingServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class Scheduling(object):
-    """Scheduling controls where dispatchers run. Its mutations need feature level 4. They only change the rules: the scheduler
+    """Scheduling controls where dispatchers run. Its mutations only change the rules: the scheduler
     moves the dispatchers afterwards.
     """
 

@@ -57,7 +57,7 @@ class VerificationsServicer(object):
 
     def ScheduleVerification(self, request, context):
         """ScheduleVerification has the leader verify a changefeed regularly, at a quarter of full speed. The changefeed need not be
-        paused. It needs feature level 4, from which on the differences that any verification finds show in the changefeed's health.
+        paused. The differences that any verification finds show in the changefeed's health.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
