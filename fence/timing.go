@@ -177,7 +177,6 @@ const (
 	CodeNoClock           = "NO_CLOCK"
 	CodeNoTerm            = "NO_TERM"
 	CodeNoAppends         = "NO_APPEND_TIMES"
-	CodeShareOutOfRange   = "SHARE_OUT_OF_RANGE"
 )
 
 // Validate returns nil or all violations, each a *SettingError (joined).

@@ -11,27 +11,6 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// createdSinceQuery selects the tables that are younger, by OID, than all that weir_source.changes mentions up to the position $1. A
-// table's own rows would not do: they are pruned, so an old table that was often altered would look new.
-const createdSinceQuery = `WITH logged AS (
-		SELECT table_id, min(least(lsn, nullif(previous, '0/0'))) <= '0/0'::pg_lsn + $1::numeric AS earlier
-		FROM weir_source.changes WHERE table_id IS NOT NULL AND origin = (SELECT weir_source.origin()) GROUP BY table_id
-	) SELECT nspname, relname FROM logged JOIN pg_class c ON c.oid = table_id JOIN pg_namespace n ON n.oid = relnamespace
-	WHERE table_id > (SELECT coalesce(max(table_id), 0::oid) FROM logged WHERE earlier)`
-
-// CreatedSince returns the tables that were created after a position, according to the records of the event triggers, which
-// outlast the WAL. It returns none if the triggers keep no such records.
-//
-// Deprecated: Weir compares the catalog with a changefeed's tables instead.
-func CreatedSince(ctx context.Context, uri string, since fsm.Position) (map[dispatcher.TableName]bool, error) {
-	rows, err := queryRecords(ctx, uri, "list the new tables", createdSinceQuery, strconv.FormatUint(since.TS, 10))
-	created := map[dispatcher.TableName]bool{}
-	for _, r := range rows {
-		created[dispatcher.TableName{Schema: r.at(0), Name: r.at(1)}] = true
-	}
-	return created, err
-}
-
 // FormerName is a name that a table had before it was renamed or moved to another schema.
 type FormerName struct {
 	Name, Current dispatcher.TableName
