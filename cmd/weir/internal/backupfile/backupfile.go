@@ -48,13 +48,8 @@ func Read(r io.Reader) (Backup, error) {
 	return b, nil
 }
 
-// Stamp appends the creation time to w, which holds the snapshot of b.State. Below feature level 4 it does nothing. Such a
-// cluster can still be rolled back to release 0.2.0, which must be able to read its backups, and rejects any bytes after
-// a snapshot.
+// Stamp appends the creation time to w, which holds the snapshot of b.State.
 func (b *Backup) Stamp(w io.Writer, created time.Time) error {
-	if b.State.Meta().Level < fsm.Level4 {
-		return nil
-	}
 	b.Created = time.UnixMilli(created.UnixMilli())
 	trailer := binary.BigEndian.AppendUint64(nil, uint64(created.UnixMilli()))
 	trailer = binary.BigEndian.AppendUint32(trailer, crc32.ChecksumIEEE(trailer))

@@ -64,13 +64,3 @@ func TestBackupAndRestore(t *testing.T) {
 		}
 	}
 }
-
-// A server of an older version would exit on a command that it cannot decode.
-func TestRemovalProposesNothingBelowItsFeatureLevel(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newScriptedRig(t)
-		before := r.appliedIndex()
-		require.Contains(t, r.run("cluster remove s1").stderr, "weir cluster upgrade")
-		require.Equal(t, before, r.appliedIndex())
-	})
-}

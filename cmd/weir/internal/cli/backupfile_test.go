@@ -14,13 +14,13 @@ import (
 	"github.com/weir-project/weir/fsm/logcodec"
 )
 
-// clusterAt returns a server whose backup has this cluster id and feature level. Its generations after the first are restores.
-func clusterAt(t *testing.T, cluster string, level uint32, generations ...fsm.Generation) *fakeServer {
+// clusterAt returns a server whose backup has this cluster id. Its generations after the first are restores.
+func clusterAt(t *testing.T, cluster string, generations ...fsm.Generation) *fakeServer {
 	commands := []fsm.Command{
 		&fsm.BeginTerm{Server: "s1"},
 		&fsm.BeginGeneration{Generation: generations[0], Cluster: cluster, Why: fsm.GenerationBootstrap},
 		&fsm.AnnounceServer{Server: "s1", Address: "h:1", HighestLevel: fsm.HighestLevel},
-		&fsm.SetFeatureLevel{Level: level},
+		&fsm.SetFeatureLevel{Level: fsm.HighestLevel},
 	}
 	for _, g := range generations[1:] {
 		commands = append(commands, &fsm.BeginGeneration{Generation: g, Cluster: cluster, Why: fsm.GenerationRestore})
@@ -37,7 +37,7 @@ func clusterAt(t *testing.T, cluster string, level uint32, generations ...fsm.Ge
 
 func TestBackupHasItsCreationTime(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "backup")
-	require.Equal(t, ExitOK, run(t, clusterAt(t, "a", fsm.Level4, 7), "backup", "create", file).code)
+	require.Equal(t, ExitOK, run(t, clusterAt(t, "a", 7), "backup", "create", file).code)
 	var row backupRow
 	require.NoError(t, json.Unmarshal([]byte(run(t, &fakeServer{}, "backup", "verify", "-o", "json", file).stdout), &row))
 	require.Equal(t, "2000-01-01T00:00:00Z", row.Created, "run uses fake time")
@@ -55,22 +55,14 @@ func TestBackupHasItsCreationTime(t *testing.T) {
 	}
 }
 
-func TestBackupKeepsTheOlderFormatWhileARollbackIsPossible(t *testing.T) {
-	file, server := filepath.Join(t.TempDir(), "backup"), clusterAt(t, "a", fsm.Level3, 7)
-	require.Regexp(t, `created +unknown`, run(t, server, "backup", "create", file).stdout)
-	whole, err := os.ReadFile(file)
-	require.NoError(t, err)
-	require.Equal(t, server.backup, whole)
-}
-
 func TestBackupReplacesOnlyThatOfTheSameCluster(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "backup")
 	require.NoError(t, os.WriteFile(file, []byte("not a backup"), 0o600))
-	require.Equal(t, ExitOK, run(t, clusterAt(t, "a", fsm.Level4, 7), "backup", "create", file).code)
+	require.Equal(t, ExitOK, run(t, clusterAt(t, "a", 7), "backup", "create", file).code)
 	before, err := os.ReadFile(file)
 	require.NoError(t, err)
 	for name, other := range map[string]*fakeServer{
-		"another id": clusterAt(t, "b", fsm.Level4, 7), "founded again with the same id": clusterAt(t, "a", fsm.Level4, 8),
+		"another id": clusterAt(t, "b", 7), "founded again with the same id": clusterAt(t, "a", 8),
 	} {
 		r := run(t, other, "backup", "create", file)
 		require.Equal(t, ExitRejected, r.code, name)
@@ -79,13 +71,13 @@ func TestBackupReplacesOnlyThatOfTheSameCluster(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, before, after, name)
 	}
-	require.Equal(t, ExitOK, run(t, clusterAt(t, "a", fsm.Level4, 7), "backup", "create", file).code)
-	require.Equal(t, ExitOK, run(t, clusterAt(t, "a", fsm.Level4, 7, 8), "backup", "create", file).code, "after a restore")
+	require.Equal(t, ExitOK, run(t, clusterAt(t, "a", 7), "backup", "create", file).code)
+	require.Equal(t, ExitOK, run(t, clusterAt(t, "a", 7, 8), "backup", "create", file).code, "after a restore")
 }
 
 func TestRestoreSaysThatTheGenerationIsAhead(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "backup")
-	require.NoError(t, os.WriteFile(file, clusterAt(t, "a", fsm.Level4, fsm.Generation(time.Now().Unix()/60+43200)).backup, 0o600))
+	require.NoError(t, os.WriteFile(file, clusterAt(t, "a", fsm.Generation(time.Now().Unix()/60+43200)).backup, 0o600))
 	restore := []string{"server", "restore", "--dry-run", "--id", "s1", "--data", t.TempDir(), file}
 	r := run(t, &fakeServer{}, restore...)
 	require.Equal(t, ExitOK, r.code, r.stderr)

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -223,19 +222,18 @@ func (c *barrierDecide) Run(x *call) error {
 	})
 }
 
-// readPermission gives the request the barrier's current write permission, unless the user has named one. The read is made even
-// then, because a cluster below level 4 rejects an unknown changefeed without storing a verdict.
+// readPermission gives the request the barrier's current write permission, unless the user has named one.
 func (c *barrierDecide) readPermission(ctx context.Context, x *call, req *weirv1.DecideBarrierRequest) error {
-	if x.sent.repeated() || c.Permission != 0 && c.DryRun {
+	if x.sent.repeated() || c.Permission != 0 {
 		return nil
 	}
 	b, err := x.api.Barrier(ctx, &weirv1.GetBarrierRequest{
 		Read: x.read(), Changefeed: c.Changefeed, Run: c.InRun, At: req.GetAt(), Missing: 1,
 	})
 	if err != nil && classify(err).Class == client.Rejected && x.sent.cachesRejections() {
-		req.Permission = cmp.Or(c.Permission, math.MaxUint64) // matches no barrier that has opened since
+		req.Permission = math.MaxUint64 // matches no barrier that has opened since
 		return nil
 	}
-	req.Permission = cmp.Or(c.Permission, b.GetPermission())
+	req.Permission = b.GetPermission()
 	return err
 }

@@ -157,7 +157,7 @@ func (x *call) withClient(do func(ctx context.Context, api *client.Client) error
 	}
 	ctx, cancel := x.withDeadline()
 	defer cancel()
-	return x.sent.buildFailed(ctx, api, do(ctx, api))
+	return x.sent.buildFailed(do(ctx, api))
 }
 
 // json prints one document.

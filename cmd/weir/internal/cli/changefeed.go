@@ -88,7 +88,7 @@ func (c *CreateFlags) request(x *call, name, source, sink string) (*weirv1.Creat
 		Tables: tables.GetTables(), Validation: tables.GetValidation(), Start: tables.GetStart(), StartMode: tables.GetStartMode(),
 		NewTables: map[string]weirv1.NewTables{"add": weirv1.NewTables_NEW_TABLES_ADD, "ignore": weirv1.NewTables_NEW_TABLES_IGNORE}[c.NewTables],
 		Exclude:   exclude, ExistingRows: c.ExistingRows.encode(),
-		SinkFenced: true, // servers of release 0.1.0 do not infer it
+		SinkFenced: true,
 	}
 	creation := feeduri.Creation{
 		Source: source, Sink: sink, NewTables: c.NewTables, Exclude: exclude, HasStart: !position.IsZero(req.GetStart()),
@@ -106,10 +106,10 @@ func (c *changefeedCreate) Run(x *call) error {
 	if err != nil {
 		return err
 	}
-	if err := c.check(x, req.GetSource()); err != nil {
+	if err := c.check(req.GetSource()); err != nil {
 		return err
 	}
-	if err := c.addTo(x, req); err != nil {
+	if err := c.addTo(req); err != nil {
 		return err
 	}
 	if err := c.describeSink(x, req); err != nil {
@@ -190,7 +190,7 @@ type changefeedUpdate struct {
 
 // Run updates a changefeed's settings.
 func (c *changefeedUpdate) Run(x *call) error {
-	if err := c.check(x, ""); err != nil {
+	if err := c.check(""); err != nil {
 		return err
 	}
 	settings := c.settings(c.Name)
@@ -242,14 +242,10 @@ func (c *changefeedUpdate) update(x *call) error {
 		return x.printDone(r.GetHeader(), Done{Changefeed: c.Name, Warnings: warnings},
 			"changefeed %s is updated; resume it with: weir changefeed resume %s", c.Name, shellword.Quote(c.Name))
 	}
-	switch {
-	case c.Sink != "": // only the leader can have a new sink checked, so there is no fallback to this machine
-		return x.mutateAtLevel4(c.Mutation, req, send)
-	case c.Source != "":
+	if c.Source != "" && c.Sink == "" { // only the leader can have a new sink checked, so that has no fallback to this machine
 		return x.mutatePlanned(c.Mutation, req, send)
-	default:
-		return x.mutate(c.Mutation, req, send)
 	}
+	return x.mutate(c.Mutation, req, send)
 }
 
 type changefeedMigrate struct {

@@ -9,7 +9,6 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/dispatcher/agent/tasks"
-	"github.com/weir-project/weir/dispatcher/changefeed/taskreason"
 	"github.com/weir-project/weir/internal/base/advice"
 	"github.com/weir-project/weir/internal/base/errorcodes"
 )
@@ -148,8 +147,7 @@ func (x *call) noteOtherErrors(req *weirv1.CreateChangefeedRequest, rejection er
 // check runs the preflight check on an agent or, if the cluster cannot, on this machine.
 func (x *call) check(ctx context.Context, api *client.Client, req *weirv1.CheckChangefeedRequest) ([]*weirv1.Problem, error) {
 	problems, err := api.CheckChangefeed(ctx, req)
-	// An agent of release 0.2.0 reports the unknown task as SOURCE_ERROR.
-	if !cannotInspect(err) && client.Reason(err) != taskreason.SourceError {
+	if !cannotInspect(err) {
 		return problems, err
 	}
 	x.note("weir: checking from this machine, because no agent could run the check")

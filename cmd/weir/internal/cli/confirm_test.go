@@ -29,7 +29,7 @@ func (r *rig) typed(line, answer string) result {
 
 func TestAPersonIsAskedBeforeLiveWorkStops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newScriptedRig(t).atLevel(fsm.Level6).withGroup()
+		r := newScriptedRig(t).withGroup()
 		r.must("group move g acme --to w1")
 		r.settle()
 		before := r.appliedIndex()
@@ -53,20 +53,9 @@ func TestAPersonIsAskedBeforeLiveWorkStops(t *testing.T) {
 	})
 }
 
-func TestAnUpgradeWarnsOfItsLimits(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newScriptedRig(t).atLevel(fsm.Level4).withGroup()
-		r.must("policy set max_nodes=4")
-		r.apply(&fsm.AnnounceServer{Server: "s1", Address: "s1:1", HighestLevel: fsm.HighestLevel})
-		require.Regexp(t, `(?s)roup g has 2 live workers.*NOT_CONFIRMED`, r.typed("cluster upgrade", "n\n").stderr)
-		require.EqualValues(t, fsm.Level4, r.view().Meta().Level)
-		require.Contains(t, r.must("cluster upgrade").stderr, "max_nodes=8")
-	})
-}
-
 func TestCommandsAboutAFailsafeWorkerSayThatItMayContinue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newScriptedRig(t).atLevel(fsm.Level6).withGroup()
+		r := newScriptedRig(t).withGroup()
 		r.apply(&fsm.RegisterNode{Node: "g/safe", Group: "g", LeaseMS: 2000, ClockClass: 1, Protocol: 1, FailsafeMS: 60_000})
 		r.must("group move g acme --to safe")
 		r.settle()

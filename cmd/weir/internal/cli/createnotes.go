@@ -74,8 +74,7 @@ func (x *call) blockers(ctx context.Context, source string) ([]string, error) {
 	return result.GetBlockers(), err
 }
 
-// noteNewTables says which tables will join a PostgreSQL changefeed later. It reads what the cluster has stored, because a cluster
-// below feature level 4 drops the patterns among the --table flags.
+// noteNewTables says which tables will join a PostgreSQL changefeed later.
 func (x *call) noteNewTables(ctx context.Context, changefeed string) {
 	if x.asJSON() {
 		return

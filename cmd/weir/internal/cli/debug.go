@@ -150,7 +150,7 @@ func (b *collection) addCluster() {
 	b.addGroups(stale, status)
 }
 
-// addGroups describes the groups, if the cluster's status counts any. Servers of earlier releases lack the service.
+// addGroups describes the groups, if the cluster's status counts any.
 func (b *collection) addGroups(stale bool, status string) {
 	var cluster show.Cluster
 	if json.Unmarshal([]byte(status), &cluster) != nil || cluster.Groups == 0 {

@@ -75,5 +75,5 @@ func verdictError(v *weirv1.Verdict) error {
 func verdictParts(v *weirv1.Verdict) advice.Message {
 	facts := v.GetFacts()
 	m := advice.Message{Summary: facts["summary"], Cause: facts["cause"], NextStep: facts["next_step"]}
-	return cmp.Or(m, advice.ParseOlderError(v.GetMessage()))
+	return cmp.Or(m, advice.Parse(v.GetMessage()))
 }

@@ -136,7 +136,10 @@ func TestExitCodes(t *testing.T) {
 	}{
 		{
 			"rejected", rejection("OPERATOR_EXISTS", "dispatcher 1 is in move 29.13; wait for it with: weir operator wait 29.13",
-				map[string]string{"class": "rejected", "operator": "1992864825357", "operator_kind": "move", "node": "n2", "log_time_ms": "7"}),
+				map[string]string{
+					"class": "rejected", "operator": "1992864825357", "operator_kind": "move", "node": "n2", "log_time_ms": "7",
+					"summary": "dispatcher 1 is in move 29.13", "next_step": "wait for it with: weir operator wait 29.13",
+				}),
 			ExitRejected, "rejected",
 			[]string{
 				"weir: OPERATOR_EXISTS: dispatcher 1 is in move 29.13\n  Next step: Wait for it with: weir operator wait 29.13\n",

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,6 +22,8 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fsm"
+	requests "github.com/weir-project/weir/internal/rpc/commands"
 )
 
 // fakeServer serves preset rows to the real client, and records its requests.
@@ -43,9 +46,9 @@ type fakeServer struct {
 	admission   *weirv1.Admission
 	waits       []waitResponse // one for each waitPoll; the last one stays
 	backup      []byte
-	concerns    []*weirv1.Concern // nil: the server lacks the method
-	leaderless  bool              // only stale reads succeed
-	err         error             // a *client.Error is the response to the command's request; any other error fails Connect
+	concerns    []*weirv1.Concern
+	leaderless  bool  // only stale reads succeed
+	err         error // a *client.Error is the response to the command's request; any other error fails Connect
 
 	mu        sync.Mutex
 	connected time.Time
@@ -107,15 +110,14 @@ func (f *fakeServer) respond(req proto.Message) (proto.Message, error) {
 	}
 	switch r := req.(type) { // the calls that precede a mutation are neither recorded nor failed
 	case *weirv1.GetStatusRequest:
-		return f.status, nil
+		return cmp.Or(f.status, &weirv1.GetStatusResponse{Level: fsm.MinLevel}), nil
 	case *weirv1.ExplainRequestRequest:
 		if r.GetRead() == nil {
 			return nil, rejection("UNKNOWN_REQUEST", "no response is stored", nil)
 		}
-	case *weirv1.ClearDrainRequest:
-		if strings.HasPrefix(r.GetName(), recordPrefix) {
-			return nil, rejection("UNKNOWN_NODE", "no such node", nil)
-		}
+	}
+	if needsAgent(req) {
+		return nil, rejection("NO_CAPABLE_NODE", "no live agent can run tasks at a source or sink", nil)
 	}
 	f.request = req
 	if f.err != nil {
@@ -129,6 +131,20 @@ func (f *fakeServer) respond(req proto.Message) (proto.Message, error) {
 		return f.listEvents(r), nil
 	}
 	return f.read(req)
+}
+
+// needsAgent reports whether a request, or its dry run, has to be planned. The fake cluster has no agent, so the command does that itself.
+func needsAgent(req proto.Message) bool {
+	if dry, ok := req.(*weirv1.DryRunRequest); ok {
+		m := dry.ProtoReflect()
+		req = m.Get(m.WhichOneof(m.Descriptor().Oneofs().ByName("request"))).Message().Interface()
+	}
+	switch req.(type) {
+	case *weirv1.InstallEventTriggerRequest, *weirv1.UninstallEventTriggerRequest, *weirv1.DropSlotRequest, *weirv1.ListSlotsRequest, *weirv1.CleanSinkRequest:
+		return true
+	default:
+		return requests.Unresolved(req)
+	}
 }
 
 const fakeIndex = 42
@@ -151,7 +167,7 @@ func (f *fakeServer) mutate(req proto.Message) proto.Message {
 	case *weirv1.FenceNodeRequest:
 		return &weirv1.FenceNodeResponse{Header: h, Incarnation: r.GetIncarnation()}
 	case *weirv1.UpgradeClusterRequest:
-		return &weirv1.UpgradeClusterResponse{Header: h, Level: 2}
+		return &weirv1.UpgradeClusterResponse{Header: h, Level: fsm.MinLevel}
 	default:
 		return &weirv1.PauseChangefeedResponse{Header: h} // all responses with only a header are equal on the wire
 	}
@@ -162,10 +178,9 @@ func (f *fakeServer) read(req proto.Message) (proto.Message, error) {
 	case *weirv1.ListChangefeedsRequest:
 		return &weirv1.ListChangefeedsResponse{Changefeeds: f.feeds}, nil
 	case *weirv1.ListConcernsRequest:
-		if f.concerns == nil {
-			return nil, status.Error(codes.Unimplemented, "unknown service")
-		}
 		return &weirv1.ListConcernsResponse{Concerns: f.concerns, Total: uint32(len(f.concerns))}, nil
+	case *weirv1.ListGroupsRequest:
+		return &weirv1.ListGroupsResponse{}, nil
 	case *weirv1.ListTablesRequest:
 		return &weirv1.ListTablesResponse{Tables: f.tables}, nil
 	case *weirv1.ListDispatchersRequest:

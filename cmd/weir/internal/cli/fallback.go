@@ -17,8 +17,7 @@ import (
 	"github.com/weir-project/weir/internal/base/advice"
 )
 
-// Agents normally do all work at sources and sinks. If the cluster has no agent that runs tasks, or is below feature level
-// 3, the CLI runs the same tasks on this machine.
+// Agents normally do all work at sources and sinks. If the cluster has no agent that runs tasks, the CLI runs the same tasks on this machine.
 
 var errSlotInUse = errors.New("a changefeed uses the slot")
 
@@ -28,12 +27,12 @@ func runLocally(ctx context.Context, task *weirv1.Task) (*weirv1.TaskResult, err
 
 // needsFallback reports whether a request failed because the cluster cannot run tasks. The request id is then still unused.
 func needsFallback(err error) bool {
-	return err != nil && (classify(err).Reason == taskreason.NoAgent || classify(err).Reason == fsm.FeatureLevel.String())
+	return err != nil && classify(err).Reason == taskreason.NoAgent
 }
 
-// planLocally plans a request on this machine and sends the result. agents says whether the cluster should have planned it.
-func (x *call) planLocally(ctx context.Context, api *client.Client, m Mutation, req proto.Message, agents bool, do sendFunc) error {
-	runner := &localRunner{x: x, agents: agents}
+// planLocally plans a request on this machine and sends the result.
+func (x *call) planLocally(ctx context.Context, api *client.Client, m Mutation, req proto.Message, do sendFunc) error {
+	runner := &localRunner{x: x}
 	runner.create, _ = proto.Clone(req).(*weirv1.CreateChangefeedRequest)
 	warnings, err := api.PlanLocally(ctx, req, client.LocalPlanning{Run: runner.run, Read: x.read(), CheckOnly: m.DryRun || x.sent.decided()})
 	if err == nil {
@@ -48,8 +47,7 @@ func (x *call) planLocally(ctx context.Context, api *client.Client, m Mutation, 
 
 // localRunner runs the tasks of one request on this machine, and tells the user about them.
 type localRunner struct {
-	x      *call
-	agents bool
+	x *call
 	// create is the request as the user gave it, if it creates a changefeed.
 	create *weirv1.CreateChangefeedRequest
 
@@ -65,7 +63,7 @@ func (r *localRunner) run(ctx context.Context, task *weirv1.Task) (*weirv1.TaskR
 		return result, explain(err)
 	}
 	result, err := runLocally(ctx, task)
-	if err == nil || !r.agents || task.GetKind() == weirv1.TaskKind_TASK_KIND_PREPARE_TABLES {
+	if err == nil || task.GetKind() == weirv1.TaskKind_TASK_KIND_PREPARE_TABLES {
 		return result, err
 	}
 	// The user expects an agent to make the check, and the agents may have other files and credentials.
@@ -141,8 +139,7 @@ func (x *call) administer(
 	}
 	probe, cancel := context.WithTimeout(ctx, x.flags.Timeout/5)
 	defer cancel()
-	agents, _ := agentsRunTasks(probe, api, nil)
-	if !agents {
+	if requireSupportedCluster(probe, api) != nil {
 		return local()
 	}
 	err := remote(weirv1.NewSourcesClient(api))

@@ -14,6 +14,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/dev"
 	"github.com/weir-project/weir/cmd/weir/internal/serve"
+	"github.com/weir-project/weir/fsm"
 )
 
 // key is the key bytes of an integer below 256.
@@ -35,9 +36,9 @@ func shop() *fakeServer {
 				"in a transaction that is still open.",
 			NextStep: "End that session with the statement below.", Statement: "SELECT pg_terminate_backend(4711)",
 			Command: "weir changefeed wait shop",
-		}, { // as release 0.2.0 reports it
+		}, {
 			Severity: weirv1.Severity_SEVERITY_WARNING, Reason: "SERVER_UNREACHABLE", Subject: "server s3", Server: "s3",
-			Detail: "It does not respond.", NextStep: "Restart it.",
+			Summary: "Server s3 needs attention.", Cause: "It does not respond.", Detail: "It does not respond.", NextStep: "Restart it.",
 		}},
 		feeds: []*weirv1.Changefeed{{
 			Id: 7, Name: "shop",
@@ -118,7 +119,7 @@ func shop() *fakeServer {
 		},
 		status: &weirv1.GetStatusResponse{
 			Header: &weirv1.ResponseHeader{Index: 42, LogTimeMs: 61_000, Server: "s1"}, Cluster: "c1", Leader: "s2", LeaderAddress: "127.0.0.1:7402",
-			Term: 3, Generation: 29, Level: 1, Dispatchers: 3, RunningOperators: 1, Nodes: 2, CommonIndex: 40, HashesEqual: true,
+			Term: 3, Generation: 29, Level: fsm.MinLevel, Dispatchers: 3, RunningOperators: 1, Nodes: 2, CommonIndex: 40, HashesEqual: true,
 			Members: []*weirv1.Member{
 				{
 					Id: "s1", Address: "127.0.0.1:7401", Voter: true, Reachable: true, Role: weirv1.Role_ROLE_FOLLOWER, AppliedIndex: 41,
@@ -175,7 +176,7 @@ func shop() *fakeServer {
 			}}},
 		},
 		state: &weirv1.StateSummary{
-			Index: 40, RaftTerm: 3, Hash: &weirv1.Digest{A: 1, B: 2}, Cluster: "c1", Generation: 29, Level: 1, Term: 3, Leader: "s2",
+			Index: 40, RaftTerm: 3, Hash: &weirv1.Digest{A: 1, B: 2}, Cluster: "c1", Generation: 29, Level: fsm.MinLevel, Term: 3, Leader: "s2",
 			TimeMs: 61_000, Changefeeds: 2, Tables: 2, Dispatchers: 4, Absent: 1, Running: 2, Stopping: 1, Operators: 2, StuckOperators: 1,
 			Barriers: 2, StuckBarriers: 1, UndecidedBarriers: 1, Nodes: 3, LiveNodes: 1,
 		},

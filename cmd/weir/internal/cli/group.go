@@ -43,18 +43,18 @@ type GroupSettingFlags struct {
 	Protect            *bool   `negatable:"" help:"Reject every removal of the group, until an update with --no-protect."`
 }
 
-// settings returns the flags that were given, and the feature level that a request with them needs.
-func (f *GroupSettingFlags) settings() (given *weirv1.UpdateGroupRequest, level uint32) {
-	given, level = &weirv1.UpdateGroupRequest{}, fsm.Level4
+// settings returns the flags that were given.
+func (f *GroupSettingFlags) settings() *weirv1.UpdateGroupRequest {
+	given := &weirv1.UpdateGroupRequest{}
 	if f.MaxShardsPerWorker != nil {
-		given.MaxShardsPerWorker, level = *f.MaxShardsPerWorker, fsm.Level5
+		given.MaxShardsPerWorker = *f.MaxShardsPerWorker
 		given.UpdateFields = append(given.UpdateFields, "max_shards_per_worker")
 	}
 	if f.Protect != nil {
-		given.Protected, level = *f.Protect, fsm.Level6
+		given.Protected = *f.Protect
 		given.UpdateFields = append(given.UpdateFields, "protected")
 	}
-	return given, level
+	return given
 }
 
 type groupCreate struct {
@@ -89,12 +89,12 @@ func (c *groupCreate) Run(x *call) error {
 	if err != nil {
 		return err
 	}
-	settings, level := c.settings()
+	settings := c.settings()
 	req := &weirv1.CreateGroupRequest{
 		Header: header, Name: c.Name, Count: c.Shards, Placement: rules,
 		MaxShardsPerWorker: settings.GetMaxShardsPerWorker(), Protected: settings.GetProtected(),
 	}
-	return x.mutateAtLevel(level, c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+	return x.mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
 		r, err := weirv1.NewGroupsClient(conn).CreateGroup(ctx, req)
 		if err != nil {
 			return err
@@ -118,7 +118,7 @@ type groupUpdate struct {
 
 // Run changes a group's settings.
 func (c *groupUpdate) Run(x *call) error {
-	req, level := c.settings()
+	req := c.settings()
 	if !c.given() && len(req.GetUpdateFields()) == 0 {
 		return usage("nothing to update").Next("use --require, --spread-by, --max-shards-per-worker, --protect or --no-protect")
 	}
@@ -132,7 +132,7 @@ func (c *groupUpdate) Run(x *call) error {
 	}
 	req.Header, req.Name, req.Placement = header, c.Group, rules
 	req.UpdateFields = slices.Concat(fields, req.GetUpdateFields())
-	return x.mutateAtLevel(level, c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+	return x.mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
 		r, err := weirv1.NewGroupsClient(conn).UpdateGroup(ctx, req)
 		if err != nil {
 			return err
@@ -158,7 +158,7 @@ func (c *groupPause) Run(x *call) error {
 		return err
 	}
 	req := &weirv1.PauseGroupRequest{Header: header, Name: c.Group}
-	return x.mutateAtLevel4(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+	return x.mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
 		r, err := weirv1.NewGroupsClient(conn).PauseGroup(ctx, req)
 		if err != nil {
 			return err
@@ -182,7 +182,7 @@ func (c *groupResume) Run(x *call) error {
 		return err
 	}
 	req := &weirv1.ResumeGroupRequest{Header: header, Name: c.Group, Shards: c.Shard}
-	return x.mutateAtLevel4(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+	return x.mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
 		r, err := weirv1.NewGroupsClient(conn).ResumeGroup(ctx, req)
 		if err != nil {
 			return err
@@ -209,7 +209,7 @@ func (c *groupRemove) Run(x *call) error {
 		return err
 	}
 	req := &weirv1.RemoveGroupRequest{Header: header, Name: c.Group}
-	return x.mutateAtLevel4(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+	return x.mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
 		r, err := weirv1.NewGroupsClient(conn).RemoveGroup(ctx, req)
 		if err != nil {
 			return err

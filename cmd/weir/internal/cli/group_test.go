@@ -30,7 +30,7 @@ func (r *rig) withGroup() *rig {
 
 func TestGroupCommands(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newScriptedRig(t).atLevel(fsm.Level4).withGroup()
+		r := newScriptedRig(t).withGroup()
 		for _, step := range [][2]string{
 			{"group list", `g +named +stalled +2 +0 +2 +SHARD_UNOWNED`},
 			{"operator add g/acme --to g/w1", `admitted`},
@@ -68,7 +68,7 @@ func TestGroupCommands(t *testing.T) {
 // The owner of a group knows shards, workers and tokens, and none of the words of replication.
 func TestGroupsSpeakTheirOwnWords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newScriptedRig(t).atLevel(fsm.Level5).withGroup()
+		r := newScriptedRig(t).withGroup()
 		r.must("operator add g/acme --to g/w1")
 		r.settle()
 		for _, step := range []struct {
@@ -109,18 +109,16 @@ func TestGroupsSpeakTheirOwnWords(t *testing.T) {
 
 func TestRemovingAGroupWarnsOfItsLiveWorkers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newScriptedRig(t).atLevel(fsm.Level4).withGroup()
+		r := newScriptedRig(t).withGroup()
 		r.must("group create empty --named")
 		require.Empty(t, r.must("group remove empty").stderr)
 		require.Regexp(t, `(?s)GROUP_HAS_WORKERS.*2 live workers`, r.must("group remove g").stderr)
 	})
 }
 
-func TestTheLimitOfShardsPerWorkerNeedsLevel5(t *testing.T) {
+func TestTheLimitOfShardsPerWorker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newScriptedRig(t).atLevel(fsm.Level4).withGroup()
-		r.fails("group create h --shards 4 --max-shards-per-worker 2", ExitRejected, "FEATURE_LEVEL")
-		r.atLevel(fsm.Level5)
+		r := newScriptedRig(t).withGroup()
 		r.must("group create h --shards 4 --max-shards-per-worker 2 --spread-by zone")
 		require.Regexp(t, `most per worker +2\n`, r.must("group get h").stdout)
 		r.must("group update h --max-shards-per-worker 0")
@@ -132,7 +130,7 @@ func TestTheLimitOfShardsPerWorkerNeedsLevel5(t *testing.T) {
 
 func TestGroupCommandsExplainMistakes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newScriptedRig(t).atLevel(fsm.Level4).withGroup()
+		r := newScriptedRig(t).withGroup()
 		r.fails("group create h", ExitUsage, "--shards")
 		r.fails("group create H --named", ExitUsage, "lowercase")
 		r.fails("group create shop --named", ExitRejected, "CHANGEFEED_EXISTS")
@@ -144,13 +142,12 @@ func TestGroupCommandsExplainMistakes(t *testing.T) {
 		r.fails("dispatcher get acme", ExitUsage, "GROUP/SHARD")
 		r.fails("operator add g/acme --to n1", ExitRejected, "has not joined group g")
 		r.fails("operator add 1 --to g/w1", ExitRejected, "NODE_NOT_ELIGIBLE")
-		newScriptedRig(t).atLevel(fsm.Level3).withShop().fails("group create g --named", ExitRejected, "FEATURE_LEVEL")
 	})
 }
 
 func TestAnInterruptedListOfShardsIsCompletedByItsRequestID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newScriptedRig(t).atLevel(fsm.Level4).withGroup()
+		r := newScriptedRig(t).withGroup()
 		var text strings.Builder
 		for i := range 2500 {
 			fmt.Fprintf(&text, "%0128d\n", i)
@@ -227,7 +224,7 @@ func TestCustomSchemesNeedALiveNode(t *testing.T) {
 
 func TestCommandsThatStopWorkWarnOfAWorkerInFailsafeMode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newScriptedRig(t).atLevel(fsm.Level6).withGroup()
+		r := newScriptedRig(t).withGroup()
 		r.apply(&fsm.RegisterNode{Node: "g/w3", Group: "g", LeaseMS: 2000, ClockClass: 1, Protocol: 1, FailsafeMS: 3_600_000})
 		r.must("operator add g/acme --to g/w3")
 		require.Empty(t, r.must("group drain g w1").stderr)
@@ -241,7 +238,7 @@ func TestCommandsThatStopWorkWarnOfAWorkerInFailsafeMode(t *testing.T) {
 
 func TestTheAdviceAfterACrashFitsTheGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newScriptedRig(t).atLevel(fsm.Level6)
+		r := newScriptedRig(t)
 		r.must("group create g --shards 1")
 		r.must("group create a --shards 1")
 		r.must("group pause a")

@@ -12,7 +12,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// findShard returns one shard. A server of release 0.3.0 ignores the filter, and lists them all.
+// findShard returns one shard.
 func (x *call) findShard(ctx context.Context, api *client.Client, group, name string) (*weirv1.Shard, error) {
 	for shard, err := range api.Shards(ctx, &weirv1.ListShardsRequest{Read: x.read(), Group: group, Shard: name}) {
 		if err != nil || shard.GetName() == name {

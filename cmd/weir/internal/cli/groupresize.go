@@ -53,7 +53,7 @@ func (c *groupResize) Run(x *call) error {
 
 func (c *groupResize) send(x *call, req *weirv1.ResizeGroupRequest) error {
 	var header *weirv1.ResponseHeader
-	err := x.mutateAtLevel(fsm.Level5, c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+	err := x.mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
 		r, err := weirv1.NewGroupsClient(conn).ResizeGroup(ctx, req)
 		header = r.GetHeader()
 		return err
@@ -157,8 +157,8 @@ func (c *reshardFlags) run(x *call, verb string, complete func(context.Context, 
 	}
 	req := &weirv1.ReshardRequest{Header: header}
 	err = x.withClient(func(ctx context.Context, api *client.Client) error {
-		if err := requireLevel(ctx, api, fsm.Level5); err != nil || x.sent.repeated() { // the name may now belong to a new shard
-			return err
+		if x.sent.repeated() { // the name may now belong to a new shard
+			return nil
 		}
 		shard, err := x.findShard(ctx, api, c.Group, c.Shard)
 		if err != nil {

@@ -11,7 +11,7 @@ import (
 
 func TestResizeCommands(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newScriptedRig(t).atLevel(fsm.Level5)
+		r := newScriptedRig(t)
 		r.must("group create g --shards 2")
 		r.must("group create named --named")
 		r.must("group add named x")
@@ -22,7 +22,6 @@ func TestResizeCommands(t *testing.T) {
 			code int
 			want string
 		}{
-			{"group split g 0", ExitRejected, `(?i)shard 0 of group g is not running`},
 			{"group move g 0 --to w", ExitOK, `admitted`},
 			{"group move g 1 --to w", ExitOK, `admitted`},
 			{"group split g 1", ExitOK, `^split \S+ of shard 1 of group g is admitted`},

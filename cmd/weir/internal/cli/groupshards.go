@@ -68,7 +68,7 @@ func (c *shardChange) run(x *call, verb string, request func(names []string) *we
 	if err != nil {
 		return err
 	}
-	return x.mutateAtLevel4(c.Mutation, whole, func(_ context.Context, conn grpc.ClientConnInterface) error {
+	return x.mutate(c.Mutation, whole, func(_ context.Context, conn grpc.ClientConnInterface) error {
 		var last *weirv1.ResponseHeader
 		sent, changed, noted := 0, uint64(0), time.Now()
 		for batch := range slices.Chunk(names, shardsPerRequest) {

@@ -9,7 +9,6 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/fsm"
@@ -68,7 +67,7 @@ func (c *nodeSet) Run(x *call) error {
 	if err != nil {
 		return err
 	}
-	return x.mutateAtLevel4(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+	return x.mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
 		r, err := weirv1.NewSchedulingClient(conn).ConfigureNode(ctx, req)
 		if err != nil {
 			return err
@@ -104,15 +103,13 @@ func (p *PlacementFlags) rules() (rules *weirv1.PlacementRules, fields []string,
 	return rules, fields, err
 }
 
-// addTo gives a new changefeed its rules. It checks the feature level first, because a server below level 4 would ignore
-// them and run the changefeed on any node.
-func (p *PlacementFlags) addTo(x *call, req *weirv1.CreateChangefeedRequest) error {
+// addTo gives a new changefeed its rules.
+func (p *PlacementFlags) addTo(req *weirv1.CreateChangefeedRequest) error {
 	rules, _, err := p.rules()
-	if err != nil || proto.Size(rules) == 0 {
-		return err
+	if proto.Size(rules) > 0 {
+		req.Placement = rules
 	}
-	req.Placement = rules
-	return x.withClient(func(ctx context.Context, api *client.Client) error { return requireLevel(ctx, api, fsm.Level4) })
+	return err
 }
 
 // updateRules is changefeed update for the placement rules, which needs no pause.
@@ -126,7 +123,7 @@ func (p *PlacementFlags) updateRules(x *call, m Mutation, name string) error {
 		return err
 	}
 	req := &weirv1.SetPlacementRulesRequest{Header: header, Changefeed: name, Rules: rules, UpdateFields: fields}
-	return x.mutateAtLevel4(m, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+	return x.mutate(m, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
 		r, err := weirv1.NewSchedulingClient(conn).SetPlacementRules(ctx, req)
 		if err != nil {
 			return err

@@ -44,15 +44,13 @@ func (c *changefeedRemove) clean(ctx context.Context, x *call, h *weirv1.Respons
 }
 
 func (x *call) cleanSink(ctx context.Context, changefeed, sink string) error {
+	_, err := weirv1.NewSinksClient(x.api).CleanSink(ctx, &weirv1.CleanSinkRequest{Changefeed: changefeed, Sink: sink})
+	if !needsFallback(err) {
+		return err
+	}
 	status, err := x.api.Status(ctx, false, nil)
 	if err != nil {
 		return err
-	}
-	if status.GetLevel() >= fsm.Level3 {
-		_, err := weirv1.NewSinksClient(x.api).CleanSink(ctx, &weirv1.CleanSinkRequest{Changefeed: changefeed, Sink: sink})
-		if !needsFallback(err) {
-			return err
-		}
 	}
 	_, err = tasks.Run(ctx, tasks.CleanTask(status.GetCluster(), changefeed, sink), func(ctx context.Context) error {
 		switch _, err := x.api.Changefeed(ctx, changefeed, nil); {

@@ -11,7 +11,6 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/shellword"
@@ -24,13 +23,11 @@ type MonitoringFlags struct {
 }
 
 // check rejects the flags before the command changes anything. source is empty if the command does not name one.
-func (f *MonitoringFlags) check(x *call, source string) error {
+func (f *MonitoringFlags) check(source string) error {
 	outside := func(d *time.Duration, leastMS, mostMS int64) bool {
 		return d != nil && *d != 0 && (d.Milliseconds() < leastMS || d.Milliseconds() > mostMS)
 	}
 	switch {
-	case f.VerifyEvery == nil && f.LagThreshold == nil:
-		return nil
 	case outside(f.LagThreshold, fsm.MinLagThresholdMS, fsm.MaxLagThresholdMS):
 		return usage("--lag-threshold %s is out of range", *f.LagThreshold).Next("use 0, or a duration from 1s to 720h")
 	case outside(f.VerifyEvery, fsm.MinVerifyEveryMS, fsm.MaxVerifyEveryMS):
@@ -38,7 +35,7 @@ func (f *MonitoringFlags) check(x *call, source string) error {
 	case f.VerifyEvery != nil && source != "" && !fsm.HasSlot(source):
 		return usage("--verify-every applies only to a PostgreSQL source").Next("omit it")
 	}
-	return x.withClient(func(ctx context.Context, api *client.Client) error { return requireLevel(ctx, api, fsm.Level4) })
+	return nil
 }
 
 // monitoringSetting is the request for one flag.

@@ -5,16 +5,12 @@ import (
 	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/weir-project/weir/fsm"
 )
 
 func TestLagThresholdIsSetWithoutAPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newScriptedRig(t)
 		create := "changefeed create shop --lag-threshold 5m --sink sqlite:" + t.TempDir() + "/db --source wal2json:" + logFile(t)
-		require.Contains(t, r.run(create).stderr, "FEATURE_LEVEL")
-		r.atLevel(fsm.HighestLevel)
 		for _, step := range [][2]string{
 			{create, "5m0s"},
 			{"changefeed update shop --lag-threshold 9s --dry-run", "5m0s"},

@@ -10,7 +10,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 )
 
-// sendFunc sends a mutation over conn and prints the response. See [request.via] for conn.
+// sendFunc sends a mutation over conn and prints the response.
 type sendFunc func(ctx context.Context, conn grpc.ClientConnInterface) error
 
 // mutate sends a request through do or, with --dry-run, prints the verdict that it would get.
@@ -24,12 +24,8 @@ func (x *call) mutatePlanned(m Mutation, req proto.Message, do sendFunc) error {
 		if x.sent.repeated() {
 			return x.mutateWith(ctx, api, m, req, do)
 		}
-		agents, err := agentsRunTasks(ctx, api, x.read())
-		if err != nil {
-			return err
-		}
-		if agents && (!m.DryRun || !x.flags.Stale) { // only the leader reaches agents
-			err = x.checkFirst(ctx, api, m, req)
+		if !m.DryRun || !x.flags.Stale { // only the leader reaches agents
+			err := x.checkFirst(ctx, api, m, req)
 			if err == nil {
 				err = x.mutateWith(ctx, api, m, req, do)
 			}
@@ -38,7 +34,7 @@ func (x *call) mutatePlanned(m Mutation, req proto.Message, do sendFunc) error {
 			}
 			x.noAgent = classify(err).Message
 		}
-		return x.planLocally(ctx, api, m, req, agents, do)
+		return x.planLocally(ctx, api, m, req, do)
 	})
 }
 
@@ -67,14 +63,22 @@ func (x *call) checkFirst(ctx context.Context, api *client.Client, m Mutation, r
 
 func (x *call) mutateWith(ctx context.Context, api *client.Client, m Mutation, req proto.Message, do sendFunc) error {
 	if !m.DryRun {
-		return x.confirmed(ctx, m.Yes, req, func(ctx context.Context) error { return x.sent.send(ctx, api, do) })
+		if _, raises := req.(*weirv1.UpgradeClusterRequest); !raises {
+			if err := requireSupportedCluster(ctx, api); err != nil {
+				return err
+			}
+		}
+		return x.confirmed(ctx, m.Yes, req, func(ctx context.Context) error {
+			x.sent.built = true
+			return do(ctx, api)
+		})
 	}
 	dry, err := dryRun(req)
 	if err != nil {
 		return err
 	}
 	dry.Read, dry.AtIndex = x.read(), m.At
-	r, err := weirv1.NewExplainClient(x.sent.via(api)).DryRun(ctx, dry)
+	r, err := api.DryRun(ctx, dry)
 	if err != nil {
 		return err
 	}

@@ -196,7 +196,7 @@ func (c *nodeRemove) Run(x *call) error {
 		return err
 	}
 	req := &weirv1.RemoveNodeRequest{Header: header, Name: c.Name}
-	return x.mutateAtLevel4(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+	return x.mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
 		warnings := x.failsafeWorker(ctx, c.Name)
 		r, err := weirv1.NewSchedulingClient(conn).RemoveNode(ctx, req)
 		if err != nil {

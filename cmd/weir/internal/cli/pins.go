@@ -47,7 +47,7 @@ func (x *call) setPin(m Mutation, ref *dispatcherRef, node, result string) error
 		return err
 	}
 	req := &weirv1.PinDispatcherRequest{Header: header, Dispatcher: id, Node: node}
-	return x.mutateAtLevel4(m, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+	return x.mutate(m, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
 		r, err := weirv1.NewSchedulingClient(conn).PinDispatcher(ctx, req)
 		if err != nil {
 			return err

@@ -3,9 +3,6 @@ package cli
 import (
 	"context"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
@@ -20,9 +17,6 @@ func (c *clusterPlan) Run(x *call) error {
 	}
 	return x.withClient(func(ctx context.Context, api *client.Client) error {
 		r, err := weirv1.NewSchedulingClient(api).GetPlan(ctx, &weirv1.GetPlanRequest{})
-		if status.Code(err) == codes.Unimplemented {
-			return outdatedServer(ctx, api, err)
-		}
 		if err != nil {
 			return err
 		}

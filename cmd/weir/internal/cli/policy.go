@@ -58,11 +58,12 @@ type policySet struct {
 // Run updates the policy. The request also carries the current values of the other limits, because a server of release
 // 0.1.0 ignores update_fields and replaces them all.
 func (c *policySet) Run(x *call) error {
+	policy := &weirv1.Policy{}
 	var names []string
 	for _, setting := range c.Setting {
 		name, _, _ := strings.Cut(setting, "=")
 		names = append(names, name)
-		if err := setPolicy(&weirv1.Policy{}, setting); err != nil {
+		if err := setPolicy(policy, setting); err != nil {
 			return err
 		}
 	}
@@ -70,28 +71,13 @@ func (c *policySet) Run(x *call) error {
 	if err != nil {
 		return err
 	}
-	return x.withClient(func(ctx context.Context, api *client.Client) error {
-		policy, err := api.Policy(ctx, x.read())
+	req := &weirv1.SetPolicyRequest{Header: header, Policy: policy, UpdateFields: names}
+	return x.mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+		r, err := weirv1.NewClusterClient(conn).SetPolicy(ctx, req)
 		if err != nil {
 			return err
 		}
-		for i, setting := range c.Setting {
-			if !supportsSetting(policy, names[i]) {
-				return usage("the cluster does not support %s", names[i]).
-					Next("upgrade every server, then run: weir cluster upgrade")
-			}
-			if err := setPolicy(policy, setting); err != nil {
-				return err
-			}
-		}
-		req := &weirv1.SetPolicyRequest{Header: header, Policy: policy, UpdateFields: names}
-		return x.mutateWith(ctx, api, c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
-			r, err := weirv1.NewClusterClient(conn).SetPolicy(ctx, req)
-			if err != nil {
-				return err
-			}
-			return x.printDone(r.GetHeader(), Done{}, "%s set: %s", count(len(c.Setting), "limit"), strings.Join(c.Setting, ", "))
-		})
+		return x.printDone(r.GetHeader(), Done{}, "%s set: %s", count(len(c.Setting), "limit"), strings.Join(c.Setting, ", "))
 	})
 }
 

@@ -15,11 +15,4 @@ func TestPolicySetNamesTheLimitsThatItChanges(t *testing.T) {
 	req, ok := f.request.(*weirv1.SetPolicyRequest)
 	require.True(t, ok)
 	require.Equal(t, []string{"fail_after", "cancel_stuck"}, req.GetUpdateFields())
-	require.NotZero(t, req.GetPolicy().GetMaxDispatchers(), "an older server replaces every limit")
-}
-
-func TestPolicySetRejectsASettingThatTheServerWouldIgnore(t *testing.T) {
-	r := run(t, shop(), "policy", "set", "split_rows_per_second=1000")
-	require.Equal(t, ExitUsage, r.code)
-	require.Contains(t, r.stderr, "weir cluster upgrade")
 }

@@ -19,7 +19,7 @@ func (c *changefeedResume) recopy(x *call) error {
 		return err
 	}
 	req := &weirv1.ResumeChangefeedRequest{Header: header, Name: c.Name, Recopy: true}
-	return x.mutateAtLevel4(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+	return x.mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
 		r, err := weirv1.NewChangefeedsClient(conn).ResumeChangefeed(ctx, req)
 		if err != nil {
 			return err

@@ -44,8 +44,7 @@ func (c *sharedCluster) metrics() string {
 
 // Each reason has a group of its name. Its worker reaches only a follower, which rejects some attempts without the leader.
 //
-// EXIT_TOO_RECENT is missing because the leader waits out that time before it proposes a registration. FEATURE_LEVEL needs an older
-// cluster than this one can be: see TestAWorkerThatNeedsAHigherLevelIsReported in api/server.
+// EXIT_TOO_RECENT is missing because the leader waits out that time before it proposes a registration.
 func TestEveryRejectionOfAWorkerIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		type request = *weirv1.RegisterRequest
@@ -84,6 +83,7 @@ func TestEveryRejectionOfAWorkerIsReported(t *testing.T) {
 			t.Cleanup(store.Close)
 			conns[reason] = c.conn(store, c.follower)
 		}
+		time.Sleep(time.Second) // the window will begin at the time of the next request
 		c.must("policy set keep_requests_ms=60000")
 		time.Sleep(62 * time.Second) // the certificate expires, and the deduplication window moves
 		c.must("policy set max_nodes=10")

@@ -43,13 +43,6 @@ func (c *changefeedRemove) Run(x *call) (err error) {
 	}
 	req := &weirv1.RemoveChangefeedRequest{Header: header, Name: c.Name, KeepSlot: c.KeepSlot}
 	return x.mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
-		agents, err := agentsRunTasks(ctx, x.api, nil)
-		if err != nil {
-			return err
-		}
-		// Below level 3 the cluster drops no slots, and this command does. The flag then only has to stop this command from
-		// doing so.
-		req.KeepSlot = c.KeepSlot && agents
 		feed, _ := x.api.Changefeed(ctx, c.Name, nil) // the request itself reports a missing changefeed
 		r, err := weirv1.NewChangefeedsClient(conn).RemoveChangefeed(ctx, req)
 		switch reason := client.Reason(err); {
@@ -59,7 +52,7 @@ func (c *changefeedRemove) Run(x *call) (err error) {
 		case feed.GetCreatedAt() >= r.GetHeader().GetIndex(): // it was created after the removal, and only shares the name
 			feed = nil
 		case !c.KeepSlot && fsm.HasSlot(feed.GetSource()):
-			x.cleanUp(ctx, feed, agents)
+			x.cleanUp(ctx, feed)
 		}
 		if c.Clean {
 			return c.clean(ctx, x, r.GetHeader(), feed, cmp.Or(sink, feed.GetSink()))
@@ -72,12 +65,8 @@ func (c *changefeedRemove) Run(x *call) (err error) {
 }
 
 // cleanUp waits for an agent to drop a removed changefeed's slot, or drops it if no agent can.
-func (x *call) cleanUp(ctx context.Context, feed *weirv1.Changefeed, agents bool) {
+func (x *call) cleanUp(ctx context.Context, feed *weirv1.Changefeed) {
 	name := feed.GetName()
-	if !agents {
-		x.dropSlotLocally(ctx, x.api, feed.GetSource(), name)
-		return
-	}
 	left := awaitCleanup(ctx, x.api, feed)
 	if left.GetReason() == taskreason.NoAgent && x.dropSlotLocally(ctx, x.api, feed.GetSource(), name) {
 		abandon := &weirv1.RemoveChangefeedRequest{Name: name, KeepSlot: true, ExpectId: feed.GetId()}

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
@@ -19,8 +20,7 @@ import (
 //
 // The cluster normally recognizes a retry by the request's content. But a command derives that content from things that
 // change: split keys, WAL positions, permission numbers. So the CLI sends a fingerprint of the command line, which
-// identifies the request instead, and a repeated command derives nothing. A cluster below feature level 4 ignores
-// fingerprints; see oldservers_requestid.go.
+// identifies the request instead, and a repeated command derives nothing.
 type request struct {
 	id          string
 	time        uint64
@@ -33,8 +33,6 @@ type request struct {
 	bound bool
 	// first is the stored response for the id, if there is one.
 	first *weirv1.ExplainRequestResponse
-	// needsRecord: the user chose the id, and the cluster ignores fingerprints.
-	needsRecord bool
 	// built: the command has finished the reads that its request depends on.
 	built bool
 }
@@ -49,7 +47,7 @@ func (r *request) repeated() bool { return r.decided() && r.bound }
 
 // cachesRejections reports whether the cluster will store any rejection of the request under an id that the user chose. A
 // command whose preliminary read is rejected then sends its request anyway, so that a repeat gets the same result.
-func (r *request) cachesRejections() bool { return r.header != nil && !r.generated && !r.needsRecord }
+func (r *request) cachesRejections() bool { return r.header != nil && !r.generated }
 
 // retryID returns the --request-id value that repeats the request, or "" if the command has no id.
 func (r *request) retryID(e *client.Error) string {
@@ -83,7 +81,7 @@ func (x *call) header(m Mutation, input ...any) (*weirv1.RequestHeader, error) {
 	}
 	id, at, timed := strings.Cut(m.RequestID, "@")
 	if m.RequestID == "" {
-		id = newRequestID(fingerprint)
+		id = rand.Text()
 	}
 	var ms uint64
 	if timed {
@@ -146,8 +144,8 @@ func (r *request) lookUp(ctx context.Context, api *client.Client) (err error) {
 		r.bound, r.time = true, max(r.first.GetRequestTimeMs(), 1)
 		return nil
 	}
-	if err := r.lookUpRecord(ctx, api); err != nil || r.bound || r.decided() || r.needsRecord {
-		return err
+	if r.decided() {
+		return nil
 	}
 	// The id may belong to a batch, whose parts have ids of their own.
 	part, err := r.explain(ctx, api, r.id+"#0")
@@ -173,35 +171,14 @@ func (r *request) reused() error {
 	}
 }
 
-// send runs do, which sends the request and prints the response.
-func (r *request) send(ctx context.Context, api *client.Client, do sendFunc) error {
-	r.built = true
-	if err := r.bindWithRecord(ctx, api); err != nil {
-		return err
-	}
-	err := do(ctx, r.via(api))
-	if r.decided() || client.Reason(err) != reasonReused {
-		return err
-	}
-	// An earlier attempt without a fingerprint may have been in flight during the lookup, with different content.
-	if err := r.lookUp(ctx, api); err != nil {
-		return err
-	}
-	return do(ctx, r.via(api))
-}
-
 // buildFailed handles an error that a mutating command met before it had a request, which the state machine therefore
 // neither deduplicates nor stores. Any other error is returned unchanged.
-func (r *request) buildFailed(ctx context.Context, api *client.Client, err error) error {
+func (r *request) buildFailed(err error) error {
 	if err == nil || r.header == nil || r.built {
 		return err
 	}
-	switch e := classify(err); {
-	case e.Class == client.NotProposed || r.repeated():
-	case r.decided():
+	if reused := r.decided() && !r.bound; reused && classify(err).Class != client.NotProposed {
 		return r.reused()
-	case e.Class == client.Rejected:
-		r.recordRejection(ctx, api, e)
 	}
 	return err
 }

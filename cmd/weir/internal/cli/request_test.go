@@ -27,27 +27,15 @@ func requireReused(t *testing.T, got result) {
 }
 
 func TestEveryMutationReturnsItsFirstResponse(t *testing.T) {
-	t.Run("with records, across an upgrade", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) { repeatEveryMutation(t, fsm.Level1) })
-	})
-	t.Run("with fingerprints", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) { repeatEveryMutation(t, fsm.Level4) })
-	})
+	synctest.Test(t, repeatEveryMutation)
 }
 
-func (r *rig) upgrade(level uint32) {
-	r.apply(&fsm.AnnounceServer{Server: "s1", Address: "s1:1", HighestLevel: fsm.HighestLevel})
-	r.apply(&fsm.SetFeatureLevel{Level: level})
-}
-
-func repeatEveryMutation(t *testing.T, level uint32) {
-	t.Helper()
+func repeatEveryMutation(t *testing.T) {
 	type attempt struct {
 		line, id string
 		first    result
 	}
-	r, log := newScriptedRig(t), logFile(t)
-	r.upgrade(level)
+	r, log := newScriptedRigAt(t, fsm.MinLevel), logFile(t)
 	var history []attempt
 	do := func(code int, line string) {
 		t.Helper()
@@ -128,9 +116,6 @@ func repeatEveryMutation(t *testing.T, level uint32) {
 		requireReused(t, r.run(next.line+a.id))
 	}
 	require.Equal(t, before, r.contents())
-	require.Equal(t, level, r.view().Meta().Level)
-	_, recorded := r.view().Request(fsm.RequestID(recordID("r0")))
-	require.Equal(t, level < fsm.Level4, recorded)
 
 	do(ExitOK, "cluster upgrade")
 	do(ExitUsage, "table copy shop --table accounts")
@@ -167,7 +152,7 @@ func repeatEveryMutation(t *testing.T, level uint32) {
 	}
 }
 
-func TestAChosenIDTakesOneEntryAtLevel4(t *testing.T) {
+func TestAChosenIDTakesOneEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newClusterRig(t)
 		before := r.view().Meta().LastRequest
@@ -179,13 +164,13 @@ func TestAChosenIDTakesOneEntryAtLevel4(t *testing.T) {
 }
 
 func TestGeneratedIDReplays(t *testing.T) {
-	atLowestAndHighestLevel(t, func(t *testing.T, r *rig) {
+	onEachRig(t, func(t *testing.T, r *rig) {
 		log := logFile(t)
 		line := createLine(t, "wal2json:"+log) + " --table accounts,split=2"
 		var first, again Done
 		before := r.view().Meta().LastRequest
 		require.NoError(t, json.Unmarshal([]byte(r.must(line+" -o json").stdout), &first))
-		require.Equal(t, before+1, r.view().Meta().LastRequest, "a generated id needs no record")
+		require.Equal(t, before+1, r.view().Meta().LastRequest)
 		require.NoError(t, os.Remove(log))
 
 		line += " --request-id " + first.RequestID
@@ -198,7 +183,7 @@ func TestGeneratedIDReplays(t *testing.T) {
 }
 
 func TestDryRunAndUsageErrorLeaveIDUnused(t *testing.T) {
-	atLowestAndHighestLevel(t, func(t *testing.T, r *rig) {
+	onEachRig(t, func(t *testing.T, r *rig) {
 		r.must("policy set fail_after=1 --request-id r --dry-run")
 		require.Equal(t, ExitUsage, r.run(createLine(t, "wal2json:missing")+" --request-id r").code)
 		r.must("policy set fail_after=2 --request-id r")
@@ -206,7 +191,7 @@ func TestDryRunAndUsageErrorLeaveIDUnused(t *testing.T) {
 }
 
 func TestRepeatedWaitAfterClearedDrain(t *testing.T) {
-	atLowestAndHighestLevel(t, func(t *testing.T, r *rig) {
+	onEachRig(t, func(t *testing.T, r *rig) {
 		r.apply(&fsm.RegisterNode{Node: "n1", LeaseMS: 2000, ClockClass: 1, Protocol: 1})
 		first := r.must("node drain n1 --request-id r")
 		r.must("node clear n1")

@@ -10,8 +10,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/weir-project/weir/fsm"
 )
 
 func TestRestoreAsRootGivesTheFilesToTheService(t *testing.T) {
@@ -20,7 +18,7 @@ func TestRestoreAsRootGivesTheFilesToTheService(t *testing.T) {
 	}
 	const service = 4711
 	file, home := filepath.Join(t.TempDir(), "backup"), t.TempDir()
-	require.NoError(t, os.WriteFile(file, clusterAt(t, "a", fsm.Level4, 7).backup, 0o600))
+	require.NoError(t, os.WriteFile(file, clusterAt(t, "a", 7).backup, 0o600))
 	require.NoError(t, os.Chown(home, service, service))
 	require.NoError(t, os.Mkdir(filepath.Join(home, "mount"), 0o755))
 	elsewhere := filepath.Join(t.TempDir(), "server")

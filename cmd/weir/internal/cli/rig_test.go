@@ -68,6 +68,11 @@ type scriptedLog struct {
 // newScriptedRig starts an API server on a scriptedLog, at feature level 1.
 func newScriptedRig(t *testing.T) *rig {
 	t.Helper()
+	return newScriptedRigAt(t, fsm.HighestLevel)
+}
+
+func newScriptedRigAt(t *testing.T, level uint32) *rig {
+	t.Helper()
 	log, listener := memlog.New(clock.NewBubble()), bufconn.Listen(1<<16)
 	script := &scriptedLog{Leader: backend.Leader{Log: log, Self: server.RaftMember{ID: "s1", Voter: true}}}
 	r := &rig{
@@ -76,6 +81,8 @@ func newScriptedRig(t *testing.T) *rig {
 	}
 	log.BeginTerm("s1")
 	r.apply(&fsm.BeginGeneration{Generation: 7, Cluster: "test", Why: fsm.GenerationBootstrap})
+	r.apply(&fsm.AnnounceServer{Server: "s1", Address: "s1:1", HighestLevel: fsm.HighestLevel})
+	r.apply(&fsm.SetFeatureLevel{Level: level})
 	r.apply(&fsm.Tick{ElapsedMS: 100}) // clients raise a request time of 0 to 1, which the next entry would have too
 	s, err := server.New(server.Config{
 		ID: "s1", Listener: listener, Backend: script, Sessions: script,
@@ -105,20 +112,12 @@ func (l *scriptedLog) Read(ctx context.Context) (*fsm.View, error) {
 	return l.Leader.Read(ctx)
 }
 
-// atLowestAndHighestLevel runs a test under fake time at feature level 1, where the CLI records request ids itself, and on a cluster.
-func atLowestAndHighestLevel(t *testing.T, test func(*testing.T, *rig)) {
+// onEachRig runs a test under fake time on a scripted log, and on a cluster.
+func onEachRig(t *testing.T, test func(*testing.T, *rig)) {
 	t.Helper()
-	for name, newRig := range map[string]func(*testing.T) *rig{"level 1": newScriptedRig, "cluster": newClusterRig} {
+	for name, newRig := range map[string]func(*testing.T) *rig{"scripted": newScriptedRig, "cluster": newClusterRig} {
 		t.Run(name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { test(t, newRig(t)) }) })
 	}
-}
-
-// atLevel raises a scripted rig to a feature level, which is also the highest that its server supports.
-func (r *rig) atLevel(level uint32) *rig {
-	r.t.Helper()
-	r.apply(&fsm.AnnounceServer{Server: "s1", Address: "s1:1", HighestLevel: level})
-	r.apply(&fsm.SetFeatureLevel{Level: level})
-	return r
 }
 
 func (r *rig) connect(config client.Config) (*client.Client, error) {

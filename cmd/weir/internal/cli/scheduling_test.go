@@ -49,7 +49,7 @@ func TestNodeSettingsAreSetAndShown(t *testing.T) {
 
 func TestPlacementRulesAreUpdatedOneAtATime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newScriptedRig(t).atLevel(fsm.Level4).withShop()
+		r := newScriptedRig(t).withShop()
 		rules := func() fsm.PlacementRules {
 			feed, _ := r.view().Changefeed("shop")
 			return feed.Placement
@@ -89,7 +89,7 @@ func TestAChangefeedIsCreatedWithItsRules(t *testing.T) {
 
 func TestADrainNamesThePinOrLabelThatBlocksIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newScriptedRig(t).atLevel(fsm.Level4).withShop()
+		r := newScriptedRig(t).withShop()
 		r.must("dispatcher pin 1 n1")
 		require.Regexp(t, `pinned to +n1\n`, r.must("dispatcher get 1").stdout)
 		require.Regexp(t, `PINNED TO\n1 .* n1\n2 .* -\n`, r.must("dispatcher list").stdout)
@@ -129,20 +129,6 @@ func TestFenceOffersADrainAndOnlyAnEndedNodeIsRemoved(t *testing.T) {
 		r.must("node remove n2 --dry-run")
 		require.Equal(t, "node n2 is removed, and 1 pin to it\n", r.must("node remove n2").stdout)
 		require.NotContains(t, r.must("node list").stdout, "n2")
-	})
-}
-
-func TestPlacementCommandsNeedLevel4(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newScriptedRig(t).atLevel(fsm.Level3).withShop()
-		before := r.contents()
-		for _, line := range []string{
-			"node set n1 --weight 5", "node remove n1", "dispatcher pin 1 n1", "dispatcher unpin 1", "changefeed update shop --require zone=a",
-			"changefeed create new --source wal2json:/log --sink sqlite:/db --spread-by zone", "policy set balance_off=true",
-		} {
-			r.fails(line, ExitRejected, "weir cluster upgrade")
-		}
-		require.Equal(t, before, r.contents())
 	})
 }
 

@@ -6,9 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
@@ -64,13 +61,6 @@ func readStatus(ctx context.Context, api *client.Client, read *weirv1.ReadOption
 	})
 	calls.Go(func() { in.Groups, errs[4] = api.Groups(ctx, read) })
 	calls.Wait()
-	// Release 0.1.0 has no concerns, and no release up to 0.2.0 has groups.
-	if status.Code(errs[3]) == codes.Unimplemented {
-		in.Concerns, errs[3] = nil, nil
-	}
-	if status.Code(errs[4]) == codes.Unimplemented {
-		errs[4] = nil
-	}
 	if err := cmp.Or(errs[:]...); err != nil {
 		return nil, err
 	}

@@ -4,8 +4,6 @@ import (
 	"context"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/weir-project/weir/api/weirv1"
 )
@@ -26,9 +24,6 @@ func (c *clusterUpgrade) Run(x *call) error {
 	req := &weirv1.UpgradeClusterRequest{Header: header}
 	return x.mutate(m, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
 		r, err := weirv1.NewClusterClient(conn).UpgradeCluster(ctx, req)
-		if status.Code(err) == codes.Unimplemented {
-			return outdatedServer(ctx, x.api, err)
-		}
 		if err != nil {
 			return err
 		}

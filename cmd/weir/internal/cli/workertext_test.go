@@ -199,7 +199,7 @@ func TestNoFieldOfTheWorkerProtocolPublishesText(t *testing.T) {
 // The log keeps the entries of release 0.6.0 for a while after an upgrade.
 func TestEntriesOfLevel7AreListedWithoutTheTextOfWorkers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newScriptedRig(t).atLevel(fsm.Level7)
+		r := newScriptedRigAt(t, fsm.Level7)
 		r.apply(&fsm.CreateGroup{Name: "lemur", Count: 1})
 		r.apply(&fsm.RegisterNode{Node: "lemur/w1", Group: "lemur", LeaseMS: 30_000, ClockClass: 1, Protocol: 1})
 		group, _ := r.view().Group("lemur")
@@ -213,7 +213,7 @@ func TestEntriesOfLevel7AreListedWithoutTheTextOfWorkers(t *testing.T) {
 		}}})
 		_, err := r.propose(t.Context(), fsm.Proposal{Command: start}) // its rejection quotes the error
 		require.NoError(t, err)
-		r.upgrade(fsm.Level8)
+		r.apply(&fsm.SetFeatureLevel{Level: fsm.Level8})
 
 		entries := r.must("log list --groups -o json").stdout
 		require.NotContains(t, entries, applicationSecret)

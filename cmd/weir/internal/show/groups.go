@@ -169,7 +169,7 @@ func (s *Shard) State() string {
 	switch {
 	case s.Parked:
 		return "parked"
-	case s.Working || (s.Phase == "running" && s.Reason == ""): // servers of release 0.3.0 do not say which shards work
+	case s.Working:
 		return "working"
 	default:
 		return "not working"

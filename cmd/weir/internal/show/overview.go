@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // Owner is a key range and the node that owns it.
@@ -73,12 +72,8 @@ type Concern struct {
 
 // ConcernRow converts an API concern.
 func ConcernRow(c *weirv1.Concern) Concern {
-	summary, cause := c.GetSummary(), c.GetCause()
-	if summary == "" { // a server of release 0.2.0
-		summary, cause = advice.Sentence(c.GetSubject()+" needs attention"), c.GetDetail()
-	}
 	return Concern{
-		Summary: summary, Cause: cause,
+		Summary: c.GetSummary(), Cause: c.GetCause(),
 		Severity: Word(c.GetSeverity().String(), "SEVERITY_"), Reason: c.GetReason(), Subject: c.GetSubject(), Detail: c.GetDetail(),
 		Since: textIf(c.GetSinceUnixMs() != 0, time.UnixMilli(c.GetSinceUnixMs()).UTC().Format(time.RFC3339)), Index: c.GetIndex(),
 		NextStep: c.GetNextStep(), Command: c.GetCommand(), Statement: c.GetStatement(), Server: c.GetServer(), Node: c.GetNode(),

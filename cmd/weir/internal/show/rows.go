@@ -39,7 +39,7 @@ type Changefeed struct {
 	HealthDetail string `json:"health_detail"`
 	HealthSince  string `json:"health_since"`
 	LagMS        int64  `json:"lag_ms"`
-	// LagThresholdMS is omitted by servers of releases up to 0.2.0, and Concerns also in lists.
+	// Concerns is omitted in lists.
 	LagThresholdMS uint64    `json:"lag_threshold_ms,omitempty"`
 	Lagging        bool      `json:"lagging,omitempty"`
 	Concerns       []Concern `json:"concerns,omitempty"`
@@ -341,7 +341,7 @@ type Node struct {
 	Capabilities []string `json:"capabilities,omitempty"`
 	// FailsafeMS is omitted for a node that stops with its lease.
 	FailsafeMS uint32 `json:"failsafe_ms,omitempty"`
-	// Labels is omitted if the node has none. Weight is omitted by servers of releases up to 0.2.0.
+	// Labels is omitted if the node has none.
 	Labels map[string]string `json:"labels,omitempty"`
 	Weight uint32            `json:"weight,omitempty"`
 	// Group is omitted unless the node is a worker of a shard group.

@@ -5,7 +5,6 @@ import (
 	"strconv"
 
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/internal/base/shellword"
 )
 
 // StatusInput holds the responses that weir status summarizes.
@@ -47,11 +46,7 @@ type TeamQuota struct {
 	MaxShards  uint64   `json:"max_shards"`
 }
 
-const (
-	reasonNoQuorum = "SERVER_FENCED"
-	// assumedLagThresholdMS applies to servers that have no thresholds. It is the default of those that do.
-	assumedLagThresholdMS = 60_000
-)
+const reasonNoQuorum = "SERVER_FENCED"
 
 // StatusOf builds the summary. Changefeeds and groups that are not healthy come first.
 func StatusOf(in *StatusInput) *Status {
@@ -77,10 +72,9 @@ func StatusOf(in *StatusInput) *Status {
 	rank := map[string]int{"failed": -1, "stalled": -1, "copying": 1, "ok": 2}
 	slices.SortStableFunc(s.Changefeeds, func(a, b Changefeed) int { return rank[a.Health] - rank[b.Health] })
 	slices.SortStableFunc(s.Groups, func(a, b Group) int { return rank[a.Health] - rank[b.Health] })
-	s.addOldServerConcerns()
 	s.sortConcerns()
 	s.ConcernCount = len(s.Concerns) + unlisted
-	s.State, s.Headline = s.headline(in.Concerns != nil)
+	s.State, s.Headline = s.headline()
 	return s
 }
 
@@ -142,46 +136,8 @@ func (c *Concern) impact(groupHealth string, groupListed bool) impact {
 	}
 }
 
-// addOldServerConcerns adds what servers up to release 0.2.0 do not report.
-func (s *Status) addOldServerConcerns() {
-	if s.leaderless && !slices.ContainsFunc(s.Concerns, func(c Concern) bool { return c.Reason == reasonNoQuorum }) {
-		s.Concerns = slices.Insert(s.Concerns, 0, Concern{
-			Severity: "action_required", Reason: reasonNoQuorum, Subject: "cluster", Summary: "The cluster has no leader.",
-			NextStep: "Start or reconnect servers until a majority is running, and keep their data directories.",
-		})
-	}
-	s.addUnreachableServers()
-	for i := range s.Changefeeds {
-		f := &s.Changefeeds[i]
-		if f.LagThresholdMS == 0 && f.Health == "ok" && f.LagMS > assumedLagThresholdMS {
-			s.Concerns = append(s.Concerns, Concern{
-				Severity: "warning", Reason: "CHANGEFEED_LAGGING", Subject: "changefeed " + f.Name, Changefeed: f.Name,
-				Summary:  "Changefeed " + f.Name + " is " + Ago(f.LagMS) + " behind its source.",
-				NextStep: "Find the slowest table, and check the sink's load.", Command: "weir dispatcher list --changefeed " + shellword.Quote(f.Name),
-			})
-		}
-	}
-}
-
-// addUnreachableServers applies only to a leader that reports no version. A newer one probes twice before it lists a server.
-func (s *Status) addUnreachableServers() {
-	members := s.Cluster.Members
-	if !slices.ContainsFunc(members, func(m Member) bool { return m.ID == s.Cluster.Leader && m.Reachable && m.Version == "" }) {
-		return
-	}
-	for i := range members {
-		subject := "server " + members[i].ID
-		if !members[i].Reachable && !slices.ContainsFunc(s.Concerns, func(c Concern) bool { return c.Subject == subject }) {
-			s.Concerns = append(s.Concerns, Concern{
-				Severity: "action_required", Reason: "SERVER_UNREACHABLE", Subject: subject,
-				Summary: "Server " + members[i].ID + " does not respond.", NextStep: "Start the server again.", Command: "weir cluster status",
-			})
-		}
-	}
-}
-
 // headline says that nothing needs attention only if a leader has reported no concern.
-func (s *Status) headline(reported bool) (state, text string) {
+func (s *Status) headline() (state, text string) {
 	actions := 0
 	for i := range s.Concerns {
 		if s.Concerns[i].NeedsAction() {
@@ -197,8 +153,6 @@ func (s *Status) headline(reported bool) (state, text string) {
 		return "action", "Action is required: " + counted(actions, "problem") + textIf(warnings > 0, " and "+counted(warnings, "warning")) + "." + caveat
 	case warnings > 0:
 		return "warning", "The cluster has " + counted(warnings, "warning") + "." + caveat
-	case !reported:
-		return "unknown", "Health is unknown: the servers' release does not report concerns."
 	case s.Stale:
 		return "unknown", "Health is unknown." + caveat
 	default:

@@ -15,7 +15,7 @@ type TableOf struct {
 	Dropping    bool   `json:"dropping"`
 	CreatedAt   uint64 `json:"created_at"`
 	Dispatchers uint32 `json:"dispatchers"`
-	// State is unknown, and LagMS is -1, if the server reports no status: it is a follower, or of an earlier release.
+	// State is unknown, and LagMS is -1, if the server reports no status: it is a follower.
 	State         string   `json:"state"`
 	Reason        string   `json:"reason"`
 	Cause         string   `json:"cause"`
