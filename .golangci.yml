@@ -205,6 +205,8 @@ linters:
           msg: take a clock or a ticker as a dependency
         - pattern: '^(fmt\.Print.*|print|println)$'
           msg: log through hclog
+        - pattern: '^fsm\.Level[1-6]$'
+          msg: only fsm replays the levels below MinLevel
 
     funlen:
       lines: 70
@@ -251,14 +253,23 @@ linters:
     generated: strict
     rules:
       - path: (_test\.go$|^dispatcher/internal/sinktest/|^internal/testing/(cluster|process)/)
-        linters: [exhaustive, funlen, gocognit, gochecknoglobals, gosec, forbidigo, noctx]
+        linters: [exhaustive, funlen, gocognit, gochecknoglobals, gosec, noctx]
+      - path: (_test\.go$|^dispatcher/internal/sinktest/|^internal/testing/(cluster|process)/)
+        linters: [forbidigo]
+        text: take a clock or a ticker|log through hclog
+      - path: ^fsm/
+        linters: [forbidigo]
+        text: below MinLevel
       - path: _test\.go$ # tests build short strings
         linters: [modernize]
         text: stringsbuilder
       - linters: [unparam] # a function literal usually has the signature that its user requires
         text: \$\d
       - path: ^(bench|cmd|deploy|jepsen|examples|api/console|shards/conformance|internal/metrics|internal/testing/simulate)/
-        linters: [forbidigo, gochecknoglobals]
+        linters: [gochecknoglobals]
+      - path: ^(bench|cmd|deploy|jepsen|examples|api/console|shards/conformance|internal/metrics|internal/testing/simulate)/
+        linters: [forbidigo]
+        text: take a clock or a ticker|log through hclog
       - path: ^fence/clock/ # the only production package that reads clocks and creates timers
         linters: [forbidigo]
         text: take a clock or a ticker

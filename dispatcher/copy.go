@@ -8,7 +8,6 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/internal/node/noderuntime"
 )
 
@@ -17,11 +16,10 @@ type spanCopy struct {
 	*assignment
 	sink *sinkConn
 
-	tracker  CopyTracker // the writer, if copies are tracked
-	gaps     []Gap       // the span's gaps as of the time when the source was opened
-	gapTimer clock.Timer // see gapCheckDue
-	copied   int         // rows read by the copy
-	staging  stagedCopy
+	tracker CopyTracker // the writer, if copies are tracked
+	gaps    []Gap       // the span's gaps as of the time when the source was opened
+	copied  int         // rows read by the copy
+	staging stagedCopy
 }
 
 // start records and logs the start of the span's initial copy, unless it is in progress.

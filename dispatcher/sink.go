@@ -190,8 +190,7 @@ type FencedError struct {
 	OtherCluster bool
 }
 
-// Error returns a message with both tokens. Leaders up to release 0.3.0 parse the newer token from this wording, to detect
-// that their state has been rolled back.
+// Error returns a message with both tokens.
 func (e *FencedError) Error() string {
 	if e.OtherCluster {
 		return "FENCED: the sink rejected token " + e.Own.String() + " for " + e.Table.String() +

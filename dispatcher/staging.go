@@ -4,6 +4,9 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
+
+	"github.com/weir-project/weir/fence/clock"
 )
 
 // A table that is copied again still has readers. If the source and the sink both support it, the copy therefore goes to a
@@ -47,9 +50,23 @@ type stagedCopy struct {
 	sink   CopyStager // nil if copies are not staged
 	source SwapRequester
 
-	active    bool // the span's rows go to a staging table
-	due       bool // the sink is to be asked before the next batch
-	requested bool // since the last schema change
+	active    bool        // the span's rows go to a staging table
+	due       bool        // the sink is to be asked before the next batch
+	requested bool        // since the last schema change
+	timer     clock.Timer // see recheck
+}
+
+const swapCheckPeriod = 15 * time.Second
+
+// recheck returns a channel that fires when the sink should be asked again. It is nil unless a staged copy is under way.
+func (s *stagedCopy) recheck(timers clock.Timers) <-chan time.Time {
+	if !s.active {
+		return nil
+	}
+	if s.timer == nil {
+		s.timer = timers.NewTimer(swapCheckPeriod)
+	}
+	return s.timer.C()
 }
 
 // negotiateStaging enables staged copies if both ends support them.
@@ -58,7 +75,7 @@ func (c *spanCopy) negotiateStaging(source Source) {
 	to, stages := c.tracker.(CopyStager)
 	if requests && stages {
 		to.StageCopies()
-		c.staging = stagedCopy{sink: to, source: from}
+		c.staging = stagedCopy{sink: to, source: from, timer: c.staging.timer}
 	}
 }
 

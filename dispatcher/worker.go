@@ -88,8 +88,8 @@ func (w *worker) Run(hard, soft context.Context) noderuntime.FinalReport {
 	wg.Go(func() { w.supervise(hard, soft) })
 	end := w.replicate(hard, soft)
 	close(w.idle)
-	if w.copy.gapTimer != nil {
-		w.copy.gapTimer.Stop()
+	if w.copy.staging.timer != nil {
+		w.copy.staging.timer.Stop()
 	}
 	w.sink.writesDisabled.Store(true)
 	w.setPhase(PhaseClosing)

@@ -112,8 +112,10 @@ func (r *replicator) fillBatch(hard, soft context.Context) (end *exitStatus, rea
 			if end := r.checkUnclaimed(soft, at); end != nil {
 				return end, nil
 			}
-		case <-r.copy.gapCheckDue():
-			return r.checkForGaps(soft), nil
+		case <-r.copy.staging.recheck(r.node.cfg.Timers):
+			r.copy.staging.timer.Reset(swapCheckPeriod)
+			r.copy.staging.due = true
+			return nil, nil
 		case <-r.loss.due():
 			if len(r.batch.pending) == 0 {
 				return r.claims.probeIfIdle(hard, soft), nil

@@ -95,8 +95,7 @@ func (r *leaderTerm) processBarrierReports(ctx context.Context, k *nodeSession, 
 		return
 	}
 	responses := make([]*pendingResponse, len(batch))
-	level := view.RequireLevel(fsm.Level5)
-	proposal := &barrierProposal{node: k.hello.Node, inc: k.inc, traces: level.OK()}
+	proposal := &barrierProposal{node: k.hello.Node, inc: k.inc}
 	var orphans []fsm.Pair
 	known := 0
 	for i := range batch {
@@ -183,7 +182,6 @@ func (resp *pendingResponse) stale(m *session.BarrierReport) (pairs []fsm.Pair) 
 type barrierProposal struct {
 	node     fsm.NodeName
 	inc      fsm.Incarnation
-	traces   bool // all servers can decode them
 	commands []*fsm.ReportBarrier
 	slots    []resultSlot       // in the order of the commands' results
 	last     *fsm.BarrierReport // the report whose pairs are being added
@@ -237,9 +235,6 @@ func (a *barrierProposal) begin(rep *fsm.BarrierReport) {
 	c := a.commands[len(a.commands)-1]
 	part := *rep
 	part.Pairs = nil
-	if !a.traces {
-		part.Spec.Traces = nil
-	}
 	c.Reports = append(c.Reports, part)
 	a.last, a.size = rep, a.size+size
 }

@@ -19,9 +19,8 @@ import (
 
 // Checker has a node test its access to the source and the sink of a changefeed. It must be safe for concurrent use.
 type Checker interface {
-	// CanCheck reports whether the incarnation performs checks. known is false while the node has not yet shown whether it
-	// does.
-	CanCheck(inc fsm.Incarnation) (can, known bool)
+	// CanCheck reports whether the incarnation has shown that it performs checks.
+	CanCheck(inc fsm.Incarnation) bool
 	// Check returns an error if there is no result, for example because the node has ended. It returns promptly when ctx is done.
 	Check(ctx context.Context, node fsm.Node, feed fsm.Changefeed) (CheckResult, error)
 }
@@ -143,9 +142,8 @@ func (c *checkRound) checksNow(n fsm.Node) bool {
 	if n.Status != fsm.NodeStatusLive || n.Group != "" {
 		return false
 	}
-	can, _ := c.cfg.Checker.CanCheck(n.Incarnation)
 	p := c.peer(n.Incarnation)
-	return can && p != nil && p.alive(c.now, leaseOf(n))
+	return c.cfg.Checker.CanCheck(n.Incarnation) && p != nil && p.alive(c.now, leaseOf(n))
 }
 
 // checkTroubled checks the nodes on which placements are stalled or slow to start. If such a node fails its check while another
@@ -314,8 +312,8 @@ func (r *leaderTerm) canCheck(inc fsm.Incarnation) bool {
 	if r.cfg.Checker == nil || p == nil {
 		return false
 	}
-	if can, known := r.cfg.Checker.CanCheck(inc); known {
-		return can
+	if r.cfg.Checker.CanCheck(inc) {
+		return true
 	}
 	schemes := p.schemes.Load()
 	return schemes != nil && len(schemes.Sources) > 0 && schemes.SupportsSource(postgresScheme) &&

@@ -37,9 +37,9 @@ func (c *fakeChecker) with(f func()) {
 	f()
 }
 
-func (c *fakeChecker) CanCheck(fsm.Incarnation) (can, known bool) {
+func (c *fakeChecker) CanCheck(fsm.Incarnation) (can bool) {
 	c.with(func() { can = !c.unable })
-	return can, true
+	return can
 }
 
 func (c *fakeChecker) Check(ctx context.Context, node fsm.Node, _ fsm.Changefeed) (result CheckResult, _ error) {

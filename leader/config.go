@@ -35,7 +35,7 @@ type Config struct {
 	Proposer Proposer
 	Viewer   Viewer
 	// Confirm returns nil once a majority of the voters has confirmed the term, in response to messages that were sent after the
-	// call. If it is set, leases are renewed without the log from feature level 4 on, and ticks become rare. The log must then put
+	// call. If it is set, leases are renewed without the log, and ticks become rare. The log must then put
 	// [Leader.PendingTicks] at the start of each entry.
 	Confirm func(ctx context.Context, term uint64) error
 	// HasQuorum reports whether a majority of the voters has responded lately. While it is false, the leader serves no sessions. It
@@ -58,10 +58,6 @@ type Config struct {
 	SplitKeys func(fsm.Dispatcher) ([]string, bool)
 	// Checker runs checks of a node's access to a source and a sink. If it is nil, no node is checked or named in health.
 	Checker Checker
-	// SharePercent has no effect.
-	//
-	// Deprecated: Every node whose lease has ended is expired at once, however many there are.
-	SharePercent int
 	// StepDown asks the server to step down. It is called from within Run and must not wait for Run to return.
 	StepDown func(reason string)
 	// LeaderAddress returns the current leader's gRPC address, or "" if unknown, to redirect nodes. It may be nil.

@@ -27,7 +27,10 @@ func (l *Leader) Contact(view *fsm.View, n *fsm.Node) (liveness.Contact, bool) {
 	c := r.contact(view, n, r.cfg.Clock.Now())
 	c.Requests = r.outliers.verdict(n.Incarnation)
 	if p := r.peer(n.Incarnation); p != nil {
-		c.Watchers, c.HasTraffic = p.watchers.Load(), p.traffic.Load() != nil
+		c.HasTraffic = p.traffic.Load() != nil
+		if watchers := p.watchers.Load(); watchers != nil {
+			c.Watchers = *watchers
+		}
 	}
 	return c, true
 }

@@ -54,7 +54,7 @@ func (c *reportedCursors) due(view *fsm.View) (due []fsm.ShardCursors) {
 func (r *leaderTerm) cursorLoop(ctx context.Context) error {
 	return r.every(ctx, recordCursorsEvery, func(ctx context.Context) error {
 		view := r.recent()
-		if !r.owns(view) || !view.RequireLevel(fsm.Level7).OK() {
+		if !r.owns(view) {
 			return nil
 		}
 		due := r.cursors.due(view)

@@ -10,7 +10,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-func TestAnOwnersCursorsWaitForLevel7AndAreRecordedOnce(t *testing.T) {
+func TestAnOwnersCursorsAreRecordedOnce(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		h.createGroup(2)
 		worker := h.joinWorker("a")
@@ -30,9 +30,6 @@ func TestAnOwnersCursorsWaitForLevel7AndAreRecordedOnce(t *testing.T) {
 		current := session.Progress{Dispatcher: 1, Epoch: h.dispatcher(1).Epoch, Cursors: "c=1"}
 		report(current, session.Progress{Dispatcher: 2, Epoch: h.dispatcher(2).Epoch - 1, Cursors: "stale=1"})
 		report()
-		require.Zero(t, entries(), "a server of release 0.5.0 would stop at that entry")
-
-		require.True(t, h.log.Do(&fsm.SetFeatureLevel{Level: fsm.Level7}).OK())
 		h.pass(time.Second)
 		require.Equal(t, fsm.Cursors("c=1"), recorded(1))
 		require.Empty(t, recorded(2))

@@ -113,9 +113,6 @@ func (e *eligibility) obstacleOf(n *fsm.Node, feed *fsm.Changefeed) obstacle {
 // schemeObstacle keeps a changefeed from a node that declares no schemes, if another node has declared them. Such a node claims to
 // support every URI, but most workers are written for one application and do not look at the URIs at all. A node that has not
 // connected yet gets no work anyway, so it is given the benefit of the doubt.
-//
-// The rule starts at level 4. The agents of release 0.1.0 declare nothing, and during a rolling upgrade all their work would
-// otherwise move to the first agent that is upgraded.
 func (e *eligibility) schemeObstacle(n *fsm.Node, feed *fsm.Changefeed) obstacle {
 	schemes, known := e.declared.of(n.Name)
 	switch {
@@ -125,7 +122,7 @@ func (e *eligibility) schemeObstacle(n *fsm.Node, feed *fsm.Changefeed) obstacle
 		return noObstacle
 	case !schemes.Supports(feed.Source, feed.Sink):
 		return lacksScheme
-	case known && schemes == nil && e.view.Meta().Level >= fsm.Level4 && e.claimant(feed) != "":
+	case known && schemes == nil && e.claimant(feed) != "":
 		return declaresNothing
 	default:
 		return noObstacle

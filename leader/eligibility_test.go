@@ -55,10 +55,6 @@ func TestANodeWithoutSchemesGetsOnlyWorkThatNoOtherNodeDeclares(t *testing.T) {
 		agent, custom := h.joinAgent("agent", ""), h.join("custom")
 		h.pass(time.Second)
 		h.splitFeed("mysql://x")
-		h.pass(time.Second)
-		require.NotZero(t, custom.holds(), "below level 4, it may be an agent that has not been upgraded yet")
-		require.True(h.t, h.log.Do(&fsm.AnnounceServer{Server: "s1", HighestLevel: fsm.HighestLevel}).OK())
-		require.True(t, h.log.Do(&fsm.SetFeatureLevel{Level: fsm.Level4}).OK())
 		h.pass(3 * time.Second)
 		h.requireOwnersFor(time.Minute, "agent")
 

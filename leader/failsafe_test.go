@@ -14,7 +14,6 @@ import (
 // joinFailsafeWorkers also adds a worker that it does not return, which could take the others' shards.
 func (h *harness) joinFailsafeWorkers(count int) (workers []*fakeNode) {
 	h.createGroup(1)
-	require.True(h.t, h.log.Do(&fsm.SetFeatureLevel{Level: fsm.Level6}).OK())
 	for i := range count + 1 {
 		n := h.registerAs(fsm.RegisterNode{Node: fsm.WorkerName("g", fmt.Sprint("w", i)), Group: "g", FailsafeMS: 600_000})
 		n.open()

@@ -125,7 +125,7 @@ func TestField_B44_StalledLeaderCannotExpireNodes(t *testing.T) {
 			require.Equal(t, fsm.NodeStatusLive, row.Status, "%s", n.name)
 		}
 		row, _ := view.Node(loyal.name)
-		require.Equal(t, fsm.NodeStatusExpired, row.Status, "no tick has named it since")
+		require.Equal(t, fsm.NodeStatusLive, row.Status, "no tick has named it since, but the new term has restarted its wait")
 		h.log.thaw()
 	})
 }

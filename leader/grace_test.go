@@ -17,6 +17,7 @@ func TestANewLeaderLetsNodesReconnectBeforeItExpiresThem(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		n := h.register("n1")
 		require.ErrorIs(h.t, h.depose(), context.Canceled)
+		h.log.BeginTerm("s2") // only the term after a node's last tick restarts its wait
 		h.pass(2 * h.wait())
 		h.lead(h.log.BeginTerm("s1"))
 		require.Len(h.t, h.leader.Leases(), 1, "the node was expired at once")
@@ -33,6 +34,7 @@ func TestAServerGrantsASilentNodeOnlyOneGrace(t *testing.T) {
 		n := h.register("n1")
 		for _, want := range []fsm.NodeStatus{fsm.NodeStatusLive, fsm.NodeStatusExpired} {
 			require.ErrorIs(h.t, h.depose(), context.Canceled)
+			h.log.BeginTerm("s2")
 			h.pass(2 * h.wait())
 			h.lead(h.log.BeginTerm("s1"))
 			h.pass(h.timing.ReconnectGrace() / 2)

@@ -46,12 +46,12 @@ func (r *leaderTerm) planForNewShards(view *fsm.View) {
 	early.created, early.ended = meta.LastDispatcher, meta.LastRecord
 }
 
-// endedAfter reports whether a placement of the group may have ended after the record with a sequence number.
+// endedAfter reports whether a placement of the group has ended after the record with a sequence number.
 func endedAfter(view *fsm.View, group fsm.ChangefeedID, seq uint64) bool {
 	for record := range view.RecentPlacementsOf(group) {
 		return record.Seq > seq
 	}
-	return view.Meta().Level < fsm.Level5 // its records do not name their group
+	return false
 }
 
 const (

@@ -11,10 +11,8 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// createGroup raises the feature level, and creates the group g.
+// createGroup creates the group g.
 func (h *harness) createGroup(count uint32) {
-	require.True(h.t, h.log.Do(&fsm.AnnounceServer{Server: "s1", HighestLevel: fsm.HighestLevel}).OK())
-	require.True(h.t, h.log.Do(&fsm.SetFeatureLevel{Level: fsm.Level4}).OK())
 	require.True(h.t, h.log.Do(&fsm.CreateGroup{Name: "g", Count: count}).OK())
 }
 

@@ -46,6 +46,8 @@ func newFakeLog(clk clock.Clock) *fakeLog {
 	l := &fakeLog{Log: memlog.New(clk), clk: clk}
 	l.BeginTerm("s1")
 	l.Do(&fsm.BeginGeneration{Generation: 7, Cluster: "test", Why: fsm.GenerationBootstrap})
+	l.Do(&fsm.AnnounceServer{Server: "s1", HighestLevel: fsm.HighestLevel})
+	l.Do(&fsm.SetFeatureLevel{Level: fsm.HighestLevel})
 	return l
 }
 

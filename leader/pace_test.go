@@ -110,7 +110,6 @@ func TestANewLeaderAllowsForTheLongerPeriodOfALargeFleet(t *testing.T) {
 func TestAFailsafeWorkerIsSparedWhileOthersAreStillFindingTheLeader(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		h.createGroup(3)
-		require.True(h.t, h.log.Do(&fsm.SetFeatureLevel{Level: fsm.Level6}).OK())
 		register := func(name string) *fakeNode {
 			n := h.registerAs(fsm.RegisterNode{Node: fsm.WorkerName("g", name), Group: "g", FailsafeMS: 600_000})
 			n.acked = 1 // by an earlier leader, whose lease still lasts

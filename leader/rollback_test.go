@@ -1,7 +1,6 @@
 package leader
 
 import (
-	"fmt"
 	"testing"
 	"time"
 
@@ -15,15 +14,11 @@ import (
 func TestOnlyATokenThatWasNeverIssuedProvesARollback(t *testing.T) {
 	for name, c := range map[string]struct {
 		aboveLast fsm.Epoch
-		// inText is how an agent of release 0.3.0 reports the token.
-		inText bool
-		want   string
+		want      string
 	}{
-		"not issued":          {aboveLast: 1, want: ReasonRolledBack},
-		"not issued, in text": {aboveLast: 1, inText: true, want: ReasonRolledBack},
-		"issued, in text":     {inText: true},
-		"issued":              {},
-		"a later generation":  {aboveLast: 1 << fsm.SequenceBits},
+		"not issued":         {aboveLast: 1, want: ReasonRolledBack},
+		"issued":             {},
+		"a later generation": {aboveLast: 1 << fsm.SequenceBits},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(h *harness) {
@@ -37,11 +32,7 @@ func TestOnlyATokenThatWasNeverIssuedProvesARollback(t *testing.T) {
 					PlacementPosition: fsm.PlacementPosition{Dispatcher: p.Dispatcher, Epoch: p.Epoch},
 					What:              fsm.ReportStopped, Reason: dispatcher.ReasonFenced, Detail: "any words",
 				}}}
-				if c.inText {
-					report.Reports[0].Detail = fmt.Sprintf("the sink rejected token %s#1 for a: token %s#2 of n2/7 is newer", p.Epoch, found)
-				} else {
-					report.AddFailure(session.Pair{Dispatcher: p.Dispatcher, Epoch: p.Epoch}, session.Failure{NewerToken: found})
-				}
+				report.AddFailure(session.Pair{Dispatcher: p.Dispatcher, Epoch: p.Epoch}, session.Failure{NewerToken: found})
 				n.send(n.p, session.FromNode{Report: report})
 				h.pass(time.Second)
 				require.Equal(h.t, fsm.Absent, h.dispatcher(1).Phase)

@@ -53,7 +53,7 @@ func (e *eligibility) admits(h *sinkHost, n *fsm.Node, feed *fsm.Changefeed) boo
 	case h.home == nil || checked:
 		return found
 	}
-	// A new leader has no results yet, and must not move running work because of that. The agents of release 0.2.0 perform no
+	// A new leader has no results yet, and must not move running work because of that. Embedded workers perform no
 	// checks, and would wait forever.
 	running, _ := e.view.RunningSet(feed.ID, n.Incarnation)
 	return sameContainer(n, h.home) || running > 0 || !e.term.canCheck(n.Incarnation)

@@ -128,10 +128,6 @@ type Counters struct {
 	ListsAsked uint64
 	// Expiries counts applied expiries, and ExpiriesRefused those that lost the race with a newer tick.
 	Expiries, ExpiriesRefused uint64
-	// HeldExpiries is always zero.
-	//
-	// Deprecated: No expiry is held back.
-	HeldExpiries uint64
 	// SmallestExpiryMargin is the minimum time by which an expired node's silence exceeded its lease, on this server's
 	// clock. It is zero before the first expiry.
 	SmallestExpiryMargin time.Duration

@@ -51,12 +51,9 @@ func (r *leaderTerm) syncPointLoop(ctx context.Context) error {
 
 // skipSyncPoints skips the sync points that would hold up their changefeed for long, and reports whether there were any. If
 // scan is false, it leaves out the costly search for dispatchers that are copying.
-//
-// It skips none below feature level 4. There, a skipped sync point stays open until the last dispatcher has passed it, so a
-// long copy would leave a long trail of open barriers.
 func (r *leaderTerm) skipSyncPoints(ctx context.Context, scan bool) (skipped bool) {
 	view := r.fresh()
-	if !r.owns(view) || !view.RequireLevel(fsm.Level4).OK() {
+	if !r.owns(view) {
 		return false
 	}
 	var commands []fsm.Command

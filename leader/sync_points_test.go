@@ -19,10 +19,8 @@ type lateFeed struct {
 	others []fsm.Pair
 }
 
-func newLateFeed(h *harness, level uint32) *lateFeed {
+func newLateFeed(h *harness) *lateFeed {
 	h.log.hook(noScheduler())
-	require.True(h.t, h.log.Do(&fsm.AnnounceServer{Server: "s1", HighestLevel: fsm.HighestLevel}).OK())
-	require.True(h.t, h.log.Do(&fsm.SetFeatureLevel{Level: level}).OK())
 	f := &lateFeed{harness: h, node: h.join("n1")}
 	h.pass(time.Second)
 	f.feed = h.syncFeed(2)
@@ -51,19 +49,17 @@ func (f *lateFeed) isSkipped(ts uint64) bool {
 
 func TestOnlyLongWorkSkipsASyncPoint(t *testing.T) {
 	for name, c := range map[string]struct {
-		level    uint32
 		progress session.Progress
 		skipped  bool
 	}{
-		"copy":                  {fsm.Level4, session.Progress{Copying: true}, true},
-		"stalled schema change": {fsm.Level4, session.Progress{StallReason: session.ReasonBarrierStalled}, true},
-		"stalled write":         {fsm.Level4, session.Progress{StallReason: "SINK_STALLED"}, false},
-		"locked rows":           {fsm.Level4, session.Progress{StallReason: reasonSinkBusy}, false},
-		"copy at level 3":       {fsm.Level3, session.Progress{Copying: true}, false},
+		"copy":                  {session.Progress{Copying: true}, true},
+		"stalled schema change": {session.Progress{StallReason: session.ReasonBarrierStalled}, true},
+		"stalled write":         {session.Progress{StallReason: "SINK_STALLED"}, false},
+		"locked rows":           {session.Progress{StallReason: reasonSinkBusy}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(h *harness) {
-				f := newLateFeed(h, c.level)
+				f := newLateFeed(h)
 				f.lateReports(c.progress)
 				f.send(10, fsm.BarrierReportWaiting, f.others...)
 				h.pass(1500 * time.Millisecond)
@@ -77,7 +73,7 @@ func TestOnlyLongWorkSkipsASyncPoint(t *testing.T) {
 
 func TestSyncPointsAreSkippedUntilACopiedTableHasCaughtUp(t *testing.T) {
 	inBubble(t, func(h *harness) {
-		f := newLateFeed(h, fsm.Level4)
+		f := newLateFeed(h)
 		f.lateReports(session.Progress{Copying: true})
 		f.send(10, fsm.BarrierReportWaiting, f.others...)
 		h.pass(4 * time.Second)
@@ -103,7 +99,7 @@ func TestSyncPointsAreSkippedUntilACopiedTableHasCaughtUp(t *testing.T) {
 
 func TestASchemaChangeThatWaitsForALockSkipsASyncPoint(t *testing.T) {
 	inBubble(t, func(h *harness) {
-		f := newLateFeed(h, fsm.Level4)
+		f := newLateFeed(h)
 		spans := []fsm.Pair{f.late, f.others[0]}
 		key := syncPoint(f.feed, 5)
 		key.At.Stage = fsm.StageDDL

@@ -42,10 +42,10 @@ func (n *Node) announcement() fsm.Command {
 	}
 	row, self := n.currentRow(n.cfg.ID), n.JoinRequest()
 	current := row.Address == self.Address && row.HighestLevel == self.HighestLevel
-	switch membership := view.RequireLevel(fsm.Level3).OK(); {
-	case membership && (!current || row.RaftAddress != self.RaftAddress || row.Directory != self.Directory):
+	switch serves := view.Meta().Level >= fsm.MinLevel; {
+	case serves && (!current || row.RaftAddress != self.RaftAddress || row.Directory != self.Directory):
 		return self
-	case !current:
+	case !current: // the only announcement that every level accepts
 		return &fsm.AnnounceServer{Server: self.Server, Address: self.Address, HighestLevel: self.HighestLevel}
 	default:
 		return nil

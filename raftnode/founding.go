@@ -131,9 +131,8 @@ func (n *Node) askPeer(peer raft.Server) foundingAnswer {
 // isSurvivor reports whether a peer has the log of the cluster that this server is meant to be part of. If this server was given
 // a --cluster that differs from the peer's, the user intends it for another cluster, and the peer does not count.
 func (n *Node) isSurvivor(peer hello) bool {
-	hasLog := peer.Joined || (peer.Version == helloV1 && peer.Cluster != "") // version 1 does not send Joined
 	own := n.identity.self().Cluster
-	return hasLog && (own == "" || own == peer.Cluster)
+	return peer.Joined && (own == "" || own == peer.Cluster)
 }
 
 // provesLostDirectory reports whether a rejection shows that this server has lost its data directory.

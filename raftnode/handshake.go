@@ -16,15 +16,13 @@ import (
 //
 //	caller:    hello
 //	callee:    hello | field rejection (empty: accepted)
-//	hello:     "WEIR" | version (1 byte) | field cluster | field server | field directory | extension (from version 2)
+//	hello:     "WEIR" | version (1 byte) | field cluster | field server | field directory | extension
 //	field:     length (1 byte) | bytes
 //	extension: length (2 bytes, big-endian) | JSON object, whose unknown keys are ignored
 //
 // The caller sends its highest version and the callee responds with the highest common one. Raft's own protocol follows.
-// A version 1 callee closes the connection on any other version; the caller then dials again with version 1.
 const (
 	helloMagic    = "WEIR"
-	helloV1       = 1
 	helloVersion  = 2
 	maxHelloField = 255
 )
@@ -56,9 +54,9 @@ type helloExtension struct {
 
 // checkVersion rejects a peer that has no version in common with this server.
 func (h hello) checkVersion() error {
-	if h.Version < helloV1 || h.MinVersion > helloVersion {
-		return fmt.Errorf("server %s supports handshake versions %d to %d and its peer %d to %d: upgrade the older server",
-			h.Server, h.MinVersion, h.Version, helloV1, helloVersion)
+	if h.Version < helloVersion || h.MinVersion > helloVersion {
+		return fmt.Errorf("server %s supports handshake versions %d to %d and its peer only %d: upgrade the older server",
+			h.Server, max(h.MinVersion, 1), h.Version, helloVersion)
 	}
 	return nil
 }
@@ -68,35 +66,33 @@ func appendField(b []byte, s string) []byte {
 	return append(append(b, byte(len(s))), s...)
 }
 
-// writeHello sends h in the given version, followed by fields.
-func writeHello(w io.Writer, h hello, version byte, fields ...string) error {
-	b := append([]byte(helloMagic), version)
+// writeHello sends h, followed by fields.
+func writeHello(w io.Writer, h hello, fields ...string) error {
+	b := append([]byte(helloMagic), helloVersion)
 	b = appendField(b, h.Cluster)
 	b = appendField(b, string(h.Server))
 	b = appendField(b, h.DirectoryID)
-	if version > helloV1 {
-		h.MinVersion = helloV1
-		extension, err := json.Marshal(h.helloExtension)
-		if err != nil {
-			return fmt.Errorf("encode the handshake: %w", err)
-		}
-		if len(extension) > math.MaxUint16 {
-			return errors.New("encode the handshake: the peer list is too long")
-		}
-		b = append(binary.BigEndian.AppendUint16(b, uint16(len(extension))), extension...)
+	h.MinVersion = helloVersion
+	extension, err := json.Marshal(h.helloExtension)
+	if err != nil {
+		return fmt.Errorf("encode the handshake: %w", err)
 	}
+	if len(extension) > math.MaxUint16 {
+		return errors.New("encode the handshake: the peer list is too long")
+	}
+	b = append(binary.BigEndian.AppendUint16(b, uint16(len(extension))), extension...)
 	for _, field := range fields {
 		b = appendField(b, field)
 	}
-	_, err := w.Write(b)
+	_, err = w.Write(b)
 	return err
 }
 
-func writeHelloResponse(w io.Writer, h hello, version byte, rejection error) error {
+func writeHelloResponse(w io.Writer, h hello, rejection error) error {
 	if rejection != nil {
-		return writeHello(w, h, version, rejection.Error())
+		return writeHello(w, h, rejection.Error())
 	}
-	return writeHello(w, h, version, "")
+	return writeHello(w, h, "")
 }
 
 func readHello(r io.Reader) (hello, error) {
@@ -116,10 +112,11 @@ func readHello(r io.Reader) (hello, error) {
 		}
 	}
 	h := hello{Version: head[len(helloMagic)], Cluster: fields[0], Server: fsm.ServerID(fields[1]), DirectoryID: fields[2]}
-	if h.Version > helloV1 {
-		if err := readExtension(r, &h.helloExtension); err != nil {
-			return hello{}, fmt.Errorf("read the handshake: %w", err)
-		}
+	if h.Version < helloVersion { // no extension follows
+		return hello{}, h.checkVersion()
+	}
+	if err := readExtension(r, &h.helloExtension); err != nil {
+		return hello{}, fmt.Errorf("read the handshake: %w", err)
 	}
 	return h, nil
 }

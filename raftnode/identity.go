@@ -36,8 +36,7 @@ func lostDirectory(id fsm.ServerID) error {
 	return advice.Errorf("%s", lostDirectoryText(id)).Next("%s", repairRejoin)
 }
 
-// lostDirectoryText is part of the handshake and must not change. The rejected server recognizes it, and release 0.2.0 sends it
-// too.
+// lostDirectoryText is part of the handshake and must not change. The rejected server recognizes it.
 func lostDirectoryText(id fsm.ServerID) string {
 	return fmt.Sprintf("server %s has lost the data directory that holds its votes", id)
 }

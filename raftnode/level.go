@@ -24,9 +24,13 @@ func initialLevel(e fsm.Entry, verdicts []fsm.Verdict) (level uint32) {
 	return level
 }
 
-// reachInitialLevel raises a new cluster to the level of the version that created it, once every voter has announced
-// that level. Any later upgrade is the operator's decision, because it rules out a rollback.
-func (n *Node) reachInitialLevel(ctx context.Context) {
+// raiseLevel raises the feature level without being asked, as soon as every member has announced that it can follow:
+//
+//   - A new or restored cluster rises to the level of the version that created it.
+//   - Any cluster rises to [fsm.MinLevel], because this version serves nothing below that.
+//
+// Any further upgrade is the operator's decision, because it rules out a rollback to the previous release.
+func (n *Node) raiseLevel(ctx context.Context) {
 	retry := n.cfg.Timers.NewTicker(announceLater)
 	defer retry.Stop()
 	for {
@@ -36,6 +40,7 @@ func (n *Node) reachInitialLevel(ctx context.Context) {
 			return
 		}
 		level, err := n.identity.initialLevel(n.machine.initialLevel.Load())
+		level = max(level, fsm.MinLevel)
 		if m := view.Meta(); m.Generation != 0 && m.Level >= level {
 			return
 		}
@@ -51,21 +56,33 @@ func (n *Node) reachInitialLevel(ctx context.Context) {
 			return
 		case <-changed:
 		case <-retry.C():
+			if _, leads := n.lead.leading(); leads && view.Meta().Level < fsm.MinLevel {
+				n.peerLog.Warn("not serving yet", "reason", featurelevel.Awaited(view, n.memberIDs()).Line())
+			}
 		}
 	}
 }
 
-// proposeLevel raises the level if this server leads and every voter supports it.
-func (n *Node) proposeLevel(ctx context.Context, view *fsm.View, level uint32) error {
-	if _, leads := n.lead.leading(); !leads || level == 0 {
+// proposeLevel raises the level as far toward the target as every member supports, if this server leads.
+func (n *Node) proposeLevel(ctx context.Context, view *fsm.View, target uint32) error {
+	if _, leads := n.lead.leading(); !leads || view.Meta().Generation == 0 {
 		return nil
 	}
-	var voters []fsm.ServerID
+	supported, _ := featurelevel.Supported(view, n.memberIDs())
+	level := min(supported, target)
+	if level < fsm.MinLevel || level <= view.Meta().Level {
+		return nil
+	}
+	if err := Outcome(n.Propose(ctx, fsm.Proposal{By: "leader", Command: &fsm.SetFeatureLevel{Level: level}})); err != nil {
+		return err
+	}
+	n.log.Info("raised the feature level", "from", view.Meta().Level, "to", level)
+	return nil
+}
+
+func (n *Node) memberIDs() (ids []fsm.ServerID) {
 	for _, m := range n.storedMembers() {
-		voters = append(voters, m.ID)
+		ids = append(ids, m.ID)
 	}
-	if supported, _ := featurelevel.Supported(view, voters); supported < level {
-		return nil
-	}
-	return Outcome(n.Propose(ctx, fsm.Proposal{By: "leader", Command: &fsm.SetFeatureLevel{Level: level}}))
+	return ids
 }

@@ -27,14 +27,14 @@ func TestLevel_new_cluster_waits_for_its_last_voter(t *testing.T) {
 		require.NoError(t, c.Crash("s3"))
 		creator := c.Ready()
 		time.Sleep(10 * time.Second)
-		require.Equal(t, fsm.Level1, levelOf(creator.Node()))
+		require.Less(t, levelOf(creator.Node()), fsm.MinLevel)
 		require.NoError(t, c.Crash(creator.ID))
 		c.Restart("s3")
 		c.Eventually("another leader raises the level", func() bool { return levelOf(c.Leader().Node()) == fsm.HighestLevel })
 	})
 }
 
-func TestLevel_cluster_of_an_earlier_release_is_not_upgraded(t *testing.T) {
+func TestLevel_cluster_of_an_earlier_release_rises_only_to_the_minimum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		bootstrap, err := logcodec.AppendEntry(nil, []fsm.Proposal{
 			{Term: 1, By: "leader", Command: &fsm.BeginTerm{Server: "s1"}},
@@ -57,7 +57,7 @@ func TestLevel_cluster_of_an_earlier_release_is_not_upgraded(t *testing.T) {
 		view, _, _ := node.Local()
 		announced, _ := view.Server("s1")
 		require.Equal(t, fsm.HighestLevel, int(announced.HighestLevel))
-		require.Equal(t, fsm.Level1, levelOf(node))
+		require.Equal(t, fsm.MinLevel, levelOf(node))
 	})
 }
 

@@ -2,7 +2,6 @@ package raftnode
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -29,8 +28,6 @@ const (
 type reconciler struct {
 	n    *Node
 	term uint64
-	// changed is an index at or above the latest configuration entry.
-	changed uint64
 	// stableSince is when each non-voter last caught up.
 	stableSince map[fsm.ServerID]*clock.Reading
 }
@@ -43,7 +40,7 @@ func (n *Node) reconcile(ctx context.Context) {
 			continue
 		}
 		if r.term != term {
-			r = &reconciler{n: n, term: term, changed: n.raft.LastIndex(), stableSince: map[fsm.ServerID]*clock.Reading{}}
+			r = &reconciler{n: n, term: term, stableSince: map[fsm.ServerID]*clock.Reading{}}
 		}
 		members := n.Membership()
 		r.observe(members)
@@ -100,11 +97,6 @@ func (r *reconciler) stable(m Member) bool {
 }
 
 func (r *reconciler) mayPromote(members []Member) bool {
-	// Releases 0.1.0 and 0.2.0 refuse to vote for a candidate that their own configuration lacks (see anyVoter). Wait until
-	// the voters that are reachable have received the previous change.
-	if slices.ContainsFunc(members, func(m Member) bool { return m.Voter && m.CaughtUp && m.Matched < r.changed }) {
-		return false
-	}
 	// Two voters are less available than one, so a single voter waits for two joiners.
 	voters := 0
 	for _, m := range members {
@@ -119,7 +111,6 @@ func (r *reconciler) await(ctx context.Context, change raft.IndexFuture, done st
 	if err := r.n.proposer.routines.await(ctx, change.Error); err != nil {
 		return err
 	}
-	r.changed = change.Index()
-	r.n.log.Info(done, "server", m.ID, "index", r.changed)
+	r.n.log.Info(done, "server", m.ID, "index", change.Index())
 	return nil
 }

@@ -72,7 +72,7 @@ func (c *RestoreConfig) Validate() error {
 	if c.State.Meta().Generation == 0 {
 		return errors.New("the state is from before the cluster's first election: there is nothing to restore")
 	}
-	if c.State.RequireLevel(fsm.Level4).OK() && (c.State.ServerRemoved(c.ID) || !c.State.CheckServerNotRevoked(c.ID).OK()) {
+	if c.State.ServerRemoved(c.ID) || !c.State.CheckServerNotRevoked(c.ID).OK() {
 		return advice.Errorf("server %s was removed from the cluster or revoked, and stays so after a restore", c.ID).
 			Next("choose another --id")
 	}

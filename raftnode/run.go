@@ -31,7 +31,7 @@ func (n *Node) Run(parent context.Context) error {
 	proposing, stopProposing := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopProposing()
 	for _, task := range []func(context.Context){
-		n.lead.run, n.gate.run, n.watchdog.run, n.announce, n.persistClusterID, n.reachInitialLevel, n.reconcile, n.probePeers,
+		n.lead.run, n.gate.run, n.watchdog.run, n.announce, n.persistClusterID, n.raiseLevel, n.reconcile, n.probePeers,
 		n.watchDamage, n.states.run, n.writeClusterFile,
 	} {
 		tasks.Go(func() { task(ctx) })

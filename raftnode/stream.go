@@ -5,10 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -169,7 +167,7 @@ func (s *stream) receive(raw net.Conn) {
 			verdict = s.auth.checkPeer(other, "")
 			tracked.identify(other.Server)
 		}
-		return errors.Join(verdict, writeHelloResponse(conn, s.auth.self(), min(other.Version, helloVersion), verdict))
+		return errors.Join(verdict, writeHelloResponse(conn, s.auth.self(), verdict))
 	})
 	if err != nil {
 		s.log.Warn("rejected a connection from another server", "from", raw.RemoteAddr().String(), "error", err)
@@ -253,10 +251,7 @@ func (s *stream) dial(stored raft.ServerAddress, timeout time.Duration) (net.Con
 	id, addresses := s.auth.route(string(stored))
 	var failed error
 	for _, address := range addresses {
-		conn, other, err := s.connect(id, address, helloVersion, timeout)
-		if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
-			conn, other, err = s.connect(id, address, helloV1, timeout)
-		}
+		conn, other, err := s.connect(id, address, timeout)
 		if err == nil {
 			return conn, other, nil
 		}
@@ -268,7 +263,7 @@ func (s *stream) dial(stored raft.ServerAddress, timeout time.Duration) (net.Con
 	return nil, hello{}, failed
 }
 
-func (s *stream) connect(id fsm.ServerID, address string, version byte, timeout time.Duration) (net.Conn, hello, error) {
+func (s *stream) connect(id fsm.ServerID, address string, timeout time.Duration) (net.Conn, hello, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), min(timeout, handshakeTimeout))
 	defer cancel()
 	raw, err := s.dialer.Dial(ctx, address)
@@ -283,7 +278,7 @@ func (s *stream) connect(id fsm.ServerID, address string, version byte, timeout 
 		if err != nil {
 			return err
 		}
-		if err := writeHello(conn, s.auth.self(), version); err != nil {
+		if err := writeHello(conn, s.auth.self()); err != nil {
 			return err
 		}
 		other, err = readHelloResponse(conn)

@@ -45,7 +45,7 @@ func TestBadCertificatesOnTheRaftPort(t *testing.T) {
 		{"", "s2.server", "TLS_REQUIRED"},
 		{"s1.server", "", "TLS_NOT_ENABLED"},
 	} {
-		_, _, err := start("s1", c.s1).connect("s2", start("s2", c.s2).listener.Addr().String(), helloVersion, time.Second)
+		_, _, err := start("s1", c.s1).connect("s2", start("s2", c.s2).listener.Addr().String(), time.Second)
 		if c.want == "" {
 			require.NoError(t, err)
 		} else {

@@ -26,7 +26,7 @@ type LocalPlanning struct {
 }
 
 // PlanLocally does in this process what the leader otherwise has agents do for a request. It is for a cluster that has responded
-// with NO_CAPABLE_NODE, or that is below feature level 3. It returns the warnings that the tasks have found.
+// with NO_CAPABLE_NODE. It returns the warnings that the tasks have found.
 //
 // The request is a CreateChangefeedRequest, UpdateChangefeedRequest, ResumeChangefeedRequest, AddTablesRequest or
 // AdmitOperatorRequest. PlanLocally rewrites it so that it needs no agent, and the caller then sends it. If Run was given a task
@@ -113,11 +113,8 @@ func (l *localRunner) Check(ctx context.Context, task *weirv1.Task) (*weirv1.Tas
 	return l.Run(ctx, task)
 }
 
-// CreateSlot implements planning.Runner. Below feature level 3, the agents may be of release 0.1.0, which reads only wal2json.
-// The slot then uses pgoutput only if the request cannot do without it.
-func (l *localRunner) CreateSlot(ctx context.Context, plan *planning.Plan, task *weirv1.Task) (*weirv1.TaskResult, error) {
-	given, _ := plan.Given.(*weirv1.CreateChangefeedRequest)
-	task.Pgoutput = task.GetPgoutput() && (l.status.GetLevel() >= fsm.Level3 || commands.CreationOf(given).NeedsPgoutput())
+// CreateSlot implements planning.Runner.
+func (l *localRunner) CreateSlot(ctx context.Context, _ *planning.Plan, task *weirv1.Task) (*weirv1.TaskResult, error) {
 	return l.Run(ctx, task)
 }
 

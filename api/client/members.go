@@ -7,9 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
@@ -19,9 +16,6 @@ import (
 // Members lists the servers by id, with their replication progress.
 func (c *Client) Members(ctx context.Context, read *weirv1.ReadOptions) ([]*weirv1.MemberState, error) {
 	resp, err := c.members.ListMembers(ctx, &weirv1.ListMembersRequest{Read: read})
-	if status.Code(err) == codes.Unimplemented {
-		return c.membersFromStatus(ctx, read)
-	}
 	if err == nil && !resp.GetHeader().GetStale() {
 		c.learnMembers(c.finder.first(), resp.GetMembers())
 	}

@@ -40,7 +40,7 @@ func (c *Client) AdmitMany(ctx context.Context, req *weirv1.AdmitManyRequest) ([
 		resp, err := c.operators.AdmitMany(ctx, req)
 		return resp.GetVerdicts(), err
 	}
-	header := chosenHeader(ctx, req.GetHeader())
+	header := req.GetHeader()
 	if header.GetRequestId() == "" {
 		var err error
 		header, err = c.NewRequest(ctx)

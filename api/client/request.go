@@ -22,29 +22,10 @@ func (c *Client) NewRequest(ctx context.Context) (*weirv1.RequestHeader, error) 
 	return &weirv1.RequestHeader{RequestId: c.config.NewID(), RequestTimeMs: now, By: c.config.By}, nil
 }
 
-// headerKey is the context key of the header set by WithRequest.
-type headerKey struct{}
-
-// WithRequest returns a context whose mutating call uses h, a header from [Client.NewRequest]. It lets callers set and reuse
-// the request id of methods that take no request message. Use the context for one request only.
-//
-// Deprecated: Put the header in the request message and send it with a generated client; see [Client].
-func WithRequest(ctx context.Context, h *weirv1.RequestHeader) context.Context {
-	return context.WithValue(ctx, headerKey{}, h)
-}
-
-// chosenHeader is the request's own header or, if that has no id, the one set by [WithRequest].
-func chosenHeader(ctx context.Context, own *weirv1.RequestHeader) *weirv1.RequestHeader {
-	if chosen, ok := ctx.Value(headerKey{}).(*weirv1.RequestHeader); ok && own.GetRequestId() == "" {
-		return chosen
-	}
-	return own
-}
-
 // prepare completes the header of a mutating request, and checks that the request can be marshaled.
 func (k *call) prepare(ctx context.Context) *Error {
 	if m, mutates := k.req.(interface{ GetHeader() *weirv1.RequestHeader }); mutates {
-		if e := k.completeHeader(ctx, chosenHeader(ctx, m.GetHeader())); e != nil {
+		if e := k.completeHeader(ctx, m.GetHeader()); e != nil {
 			return e
 		}
 	}

@@ -173,7 +173,7 @@ func (c *Client) handshake(ctx context.Context, cc *conns.Conn, hello session.He
 func sessionCloseError(closed *session.Close) *Error {
 	e := &Error{Class: Rejected, Reason: closed.Reason, Message: closed.Text, Facts: map[string]string{}}
 	switch closed.Reason {
-	case outcome.ReasonNotLeader, outcome.ReasonSessionDuplicate, "SERVER_STOPPING":
+	case outcome.ReasonNotLeader, outcome.ReasonSessionDuplicate, outcome.ReasonLevelTooLow, "SERVER_STOPPING":
 		e.Class = NotProposed
 	}
 	if closed.Leader != "" {

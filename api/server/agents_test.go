@@ -50,10 +50,6 @@ func withSlotFixture(t *testing.T, run func(*testing.T, *slotFixture), options .
 	synctest.Test(t, func(t *testing.T) {
 		w := &slotFixture{Cluster: apitest.New(t, 2, options...), t: t, slots: map[string]bool{}, fail: map[weirv1.TaskKind]error{}}
 		w.api, w.delay = w.Client(), func() time.Duration { return time.Second }
-		for _, id := range []fsm.ServerID{"s1", "s2"} {
-			w.Log.MustApply(t, &fsm.AnnounceServer{Server: id, Address: apitest.Address(id), HighestLevel: fsm.Level3})
-		}
-		w.Log.MustApply(t, &fsm.SetFeatureLevel{Level: fsm.Level3})
 		t.Cleanup(func() { time.Sleep(20 * time.Second) }) // lets the delays end
 		run(t, w)
 	})

@@ -202,10 +202,6 @@ func TestRemovedServerLosesAccess(t *testing.T) {
 		c := newTLSCluster(t)
 		cc := c.connAs(t, "s3.server", "s1")
 		methods := registeredMethods(t, cc)
-		for _, id := range []fsm.ServerID{"s1", "s2", "s3"} {
-			c.Log.MustApply(t, &fsm.AnnounceServer{Server: id, Address: apitest.Address(id), HighestLevel: fsm.Level3})
-		}
-		c.Log.MustApply(t, &fsm.SetFeatureLevel{Level: fsm.Level3})
 		c.Log.MustApply(t, &fsm.RemoveServer{Server: "s3", Done: true})
 		for _, m := range methods {
 			_, info, _, _ := details(t, callNaming(t.Context(), cc, m, "s3"))

@@ -124,7 +124,7 @@ func TestEveryFieldOfEveryRequestIsBounded(t *testing.T) {
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(512 << 20))
 	for _, caller := range []string{"g.worker", "n.agent", "ann.operator", "s3.server"} {
 		bubble(t, caller, func(t *testing.T) {
-			c, _ := newLevel4Cluster(t)
+			c, _ := newRevocationCluster(t)
 			all := registeredMethods(t, c.connAs(t, "ann.operator", "s1"))
 			var requests []protoreflect.MessageDescriptor
 			all = slices.DeleteFunc(all, func(m protoreflect.MethodDescriptor) bool { return m.ParentFile().Package() != "weir.v1" })

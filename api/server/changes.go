@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -28,7 +29,7 @@ func (s *Server) Watch(req *weirv1.WatchRequest, stream grpc.ServerStreamingServ
 	if route := s.routeToLeader(); route.fenced && !req.GetAllowStale() && s.mustRelay(stream.Context(), route) {
 		return relayStream(s, weirv1.Changes_Watch_FullMethodName, req, stream, route)
 	}
-	err := s.requireLog()
+	err := cmp.Or(s.requireLog(), s.checkMinLevel())
 	if err == nil {
 		err = s.watches.Serve(stream.Context(), req, stream.Send)
 	}

@@ -21,20 +21,15 @@ func TestOnlyTheNamedAgentChecksItsAccess(t *testing.T) {
 	withSlotFixture(t, func(t *testing.T, w *slotFixture) {
 		w.agent("n1", nil)
 		w.agent("n2", errors.New("the host is not allowed"))
-		old := w.register("old")
+		w.register("embedded")
 		api, feed := w.Server("s1").API, fsm.Changefeed{Source: sourceA, Sink: "sqlite:/x"}
 		node := func(name fsm.NodeName) fsm.Node {
 			n, _ := w.Log.View().Node(name)
 			return n
 		}
-		_, known := api.ChecksAccess(old.Incarnation)
-		require.False(t, known)
-		_, err := weirv1.NewNodeTasksClient(w.api).PollTasks(t.Context(), &weirv1.PollTasksRequest{Node: "old", Incarnation: uint64(old.Incarnation)})
-		require.NoError(t, err)
-		for name, want := range map[fsm.NodeName]bool{"old": false, "n1": true} {
-			checks, known := api.ChecksAccess(node(name).Incarnation)
-			require.True(t, known)
-			require.Equal(t, want, checks)
+		time.Sleep(time.Second)
+		for name, want := range map[fsm.NodeName]bool{"embedded": false, "n1": true} {
+			require.Equal(t, want, api.ChecksAccess(node(name).Incarnation))
 		}
 
 		result, err := api.CheckAccess(t.Context(), node("n1"), feed)

@@ -59,7 +59,6 @@ func (s *Server) GetStatus(ctx context.Context, req *weirv1.GetStatusRequest) (*
 	default:
 		countWork(view, resp)
 		resp.TeamQuotas = teamQuotas(view, s.knownTeams()...)
-		resp.UpgradeWarnings = upgradeWarnings(view, resp.GetAvailableLevel())
 	}
 	if req.GetProbeMembers() {
 		s.probe(ctx, resp)

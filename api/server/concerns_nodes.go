@@ -7,7 +7,6 @@ import (
 	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/changefeed/health"
-	"github.com/weir-project/weir/dispatcher/changefeed/taskreason"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
 	"github.com/weir-project/weir/internal/base/shellword"
@@ -38,13 +37,6 @@ func (c *concernList) checkNodes() {
 		}
 	}
 	c.dateLosses(lost)
-	for _, n := range c.server.tasks.Outdated(c.view) {
-		x := nodeConcern(n, taskreason.NodeOutdated, "runs an older release than the other agents")
-		x.Cause = "Agents of release 0.2.0 do not detect a sink that has lost commits. While they run beside newer ones, " +
-			"no table can be copied again."
-		x.NextStep = "Upgrade the agent, or stop it."
-		c.add(x)
-	}
 }
 
 func nodeConcern(n fsm.Node, reason, predicate string) *weirv1.Concern {
@@ -74,12 +66,7 @@ func (c *concernList) lostNode(n fsm.Node) *weirv1.Concern {
 	if n.Status == fsm.NodeStatusExited {
 		x.Cause = "Its process ended without a graceful shutdown."
 	}
-	retire := "remove"
-	if c.view.Meta().Level < fsm.Level4 {
-		retire = "drain"
-	}
-	x.NextStep = "Read the agent's log, and start it again. If it is gone for good, run: weir node " + retire + " " +
-		shellword.Quote(string(n.Name))
+	x.NextStep = "Read the agent's log, and start it again. If it is gone for good, run: weir node remove " + shellword.Quote(string(n.Name))
 	return x
 }
 

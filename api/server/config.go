@@ -56,19 +56,6 @@ type Config struct {
 	Tick, Heartbeat time.Duration
 	// Limits bound request sizes and durations. Zero fields take their defaults.
 	Limits Limits
-
-	// Deprecated: Set Backend.
-	Proposer Proposer
-	// Deprecated: Set Backend.
-	Reader Reader
-	// Deprecated: Set Backend.
-	Leader Leader
-	// Deprecated: Set Backend.
-	Contact Contact
-	// Deprecated: Set Backend.
-	Replica Replica
-	// Deprecated: Set Backend.
-	History History
 }
 
 // Limits bound request sizes and durations.
@@ -135,7 +122,7 @@ func (c *Config) Validate() error {
 	}{
 		{c.ID != "", "ID"},
 		{c.Listener != nil, "Listener"},
-		{c.backend() != nil, "Backend"},
+		{c.Backend != nil, "Backend"},
 		{c.Sessions != nil, "Sessions"},
 		{c.Timers != nil, "Timers"},
 		{c.Logger != nil, "Logger"},

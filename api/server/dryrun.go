@@ -33,9 +33,6 @@ func (s *Server) verdictFor(ctx context.Context, view *fsm.View, req mutation) (
 	if first, retry := commands.CachedVerdict(view, req); retry {
 		return first, nil
 	}
-	if h := req.GetHeader(); h != nil && view.Meta().Level < fsm.Level4 {
-		h.Fingerprint = "" // the view may predate an upgrade
-	}
 	// A reader may make dry runs. But resolving a request makes an agent open a URI with its own credentials, so that takes the
 	// same role as PlanTables.
 	if caller, ok := ctx.Value(callerKey{}).(identity.Identity); ok && commands.Unresolved(req) {

@@ -15,10 +15,6 @@ func TestEveryConsoleActionHasADryRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, cl := seeded(t)
 		incident(t, c)
-		for _, id := range []fsm.ServerID{"s1", "s2"} {
-			c.Log.MustApply(t, &fsm.AnnounceServer{Server: id, Address: string(id) + ":7000", HighestLevel: fsm.Level3})
-		}
-		c.Log.MustApply(t, &fsm.SetFeatureLevel{Level: fsm.Level3})
 		c.Log.MustApply(t, &fsm.CreateChangefeed{
 			Name: "pg", Source: "postgres://db/app", Sink: "sqlite:/z", SinkFenced: true, Tables: []fsm.TableSpec{{Schema: "public", Name: "t"}},
 		})

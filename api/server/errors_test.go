@@ -18,6 +18,7 @@ import (
 	"github.com/weir-project/weir/api/server"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/rpc/apierror"
 	"github.com/weir-project/weir/internal/rpc/outcome"
 )
 
@@ -188,6 +189,8 @@ func TestEveryErrorOfTheAPISurvivesTheWire(t *testing.T) {
 		{server.ShuttingDown, codes.Unavailable, "SHUTTING_DOWN", client.NotProposed, false},
 		{server.Fenced, codes.Unavailable, "SERVER_FENCED", client.NotProposed, false},
 		{server.NotReady, codes.Unavailable, "NOT_READY", client.NotProposed, true},
+		{apierror.LevelTooLow, codes.Unavailable, "FEATURE_LEVEL_TOO_LOW", client.NotProposed, true},
+		{apierror.NodeTooOld, codes.FailedPrecondition, "NODE_TOO_OLD", client.Rejected, false},
 		{server.BadRequest, codes.InvalidArgument, "MALFORMED", client.Invalid, false},
 		{server.TooLarge, codes.InvalidArgument, "COMMAND_TOO_LARGE", client.Invalid, false},
 		{server.WrongCluster, codes.FailedPrecondition, "WRONG_CLUSTER", client.Rejected, false},
@@ -234,7 +237,7 @@ func TestEveryErrorOfTheAPISurvivesTheWire(t *testing.T) {
 		})
 	}
 	// The table above is complete: the next value is not a valid kind.
-	require.Contains(t, (&server.Error{Kind: server.StateDiffers + 1}).Error(), "unknown kind")
+	require.Contains(t, (&server.Error{Kind: apierror.NodeTooOld + 1}).Error(), "unknown kind")
 }
 
 func TestUnclassifiedErrorIsUnknownForAMutationAndInternalForARead(t *testing.T) {
@@ -290,47 +293,4 @@ func TestIncompleteConfigNamesTheMissingField(t *testing.T) {
 	require.ErrorContains(t, err, "ID is not set")
 	_, err = server.New(server.Config{ID: "s1"})
 	require.ErrorContains(t, err, "Listener is not set")
-}
-
-func TestDeprecatedConfigFieldsStillServe(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		for _, history := range []bool{false, true} {
-			c := apitest.New(t, 2, func(c *server.Config) {
-				b := c.Backend
-				c.Backend, c.Proposer, c.Reader, c.Leader, c.Contact, c.Replica = nil, b, b, b, b, b
-				if history {
-					c.History = b
-				}
-			})
-			c.Log.Seed(t)
-			cl := c.Client("s2")
-			h, err := cl.StartDrain(t.Context(), "n1")
-			require.NoError(t, err)
-			_, err = cl.StateAt(t.Context(), h.GetIndex()-1, nil)
-			if history {
-				require.NoError(t, err)
-			} else {
-				require.Equal(t, "INDEX_TOO_OLD", client.Reason(err))
-			}
-		}
-	})
-}
-
-// The error types are aliases of internal ones, so the compatibility check does not see their fields and values.
-func TestErrorTypesKeepTheirExportedShape(t *testing.T) {
-	cause := errors.New("cause")
-	require.ErrorIs(t, &server.Error{
-		Kind: server.Internal, Text: "text", Leader: fsm.ServerID("s1"), Address: "s1:1", Field: "field",
-		Have: uint64(1), Want: uint64(2), RetryAfter: time.Second, Err: cause,
-	}, cause)
-	require.Error(t, &server.RejectedError{Verdict: fsm.Verdict{Reason: fsm.NodeLive}, TimeLeft: time.Second})
-	for i, kind := range []server.Kind{
-		server.NotLeader, server.NoLeader, server.LeaderUnreachable, server.Overloaded, server.Transferring, server.UnknownOutcome,
-		server.ShuttingDown, server.Fenced, server.NotReady, server.BadRequest, server.TooLarge, server.WrongCluster,
-		server.GenerationTooOld, server.IndexNotReached, server.HashNotKept, server.IndexTooOld, server.IndexNotYet,
-		server.UnknownRequest, server.Deadline, server.Internal, server.PermissionDenied, server.DiskSpaceLow, server.QuorumAtRisk,
-		server.TransferFailed, server.WatchExpired, server.StateDiffers,
-	} {
-		require.EqualValues(t, i+1, kind)
-	}
 }

@@ -6,8 +6,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/api/client"
-	"github.com/weir-project/weir/api/internal/apitest"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/keycode"
 	"github.com/weir-project/weir/fsm"
@@ -44,7 +42,8 @@ func TestExplanationsDecodeKeysAndLSNs(t *testing.T) {
 }
 
 func TestARewindAcrossADropIsRejectedWithItsCause(t *testing.T) {
-	atEachLevel(t, func(t *testing.T, c *apitest.Cluster, cl *client.Client) {
+	synctest.Test(t, func(t *testing.T) {
+		c, cl := seeded(t)
 		c.Log.MustApply(t, &fsm.CreateChangefeed{Name: "f", Source: "x:a", Sink: "x:b", SinkFenced: true})
 		feed, _ := c.Log.View().Changefeed("f")
 		c.Log.Run(t, feed.Trigger, "n1")

@@ -12,7 +12,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-func TestAFingerprintIdentifiesARequestFromLevel4(t *testing.T) {
+func TestAFingerprintIdentifiesARequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, cl := seeded(t)
 		ctx := within(t, soonEnough)
@@ -34,11 +34,8 @@ func TestAFingerprintIdentifiesARequestFromLevel4(t *testing.T) {
 			return resp.GetFingerprintMatches()
 		}
 
-		setLevel(t, c, fsm.Level3)
-		expect(false, "", "before", "f", "n1")
+		expect(false, "", "before", "", "n1")
 		expect(false, "REQUEST_ID_REUSED", "before", "f", "n2")
-
-		setLevel(t, c, fsm.Level4)
 		expect(true, "", "before", "f", "n1")
 		require.False(t, matches("before", "f"))
 		c.Log.MustApply(t, &fsm.ClearDrain{Node: "n1"})
@@ -56,7 +53,6 @@ func TestAFingerprintIdentifiesARequestFromLevel4(t *testing.T) {
 func TestARejectedStartIsStoredUnderAFingerprint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, cl := seeded(t)
-		setLevel(t, c, fsm.Level4)
 		c.Log.MustApply(t, &fsm.CreateChangefeed{
 			Name: "ahead", Source: "wal2json:a", Sink: "sqlite:b", SinkFenced: true, Start: fsm.At(100), Tables: []fsm.TableSpec{{Name: "t"}},
 		})

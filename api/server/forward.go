@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -46,19 +45,9 @@ func (s *Server) forward(ctx context.Context, req any, method string, route lead
 	}
 	resp := s.responseTypes[method].New().Interface()
 	if err := cc.Invoke(out, method, req, resp); err != nil {
-		if caller, _ := ctx.Value(callerKey{}).(identity.Identity); predatesTeams(caller, err) {
-			return nil, denied("the release of the leader %s does not support certificates that are limited to groups", route.leader).
-				Next("have an administrator upgrade every server")
-		}
 		return nil, s.forwardingError(err, req, route)
 	}
 	return resp, nil
-}
-
-// predatesTeams recognizes the error with which a leader up to release 0.4.0 rejects a forwarded caller whose role it cannot parse.
-func predatesTeams(caller identity.Identity, err error) bool {
-	st := status.Convert(err)
-	return caller.Role.Limited() && st.Code() == codes.PermissionDenied && strings.Contains(st.Message(), fmt.Sprintf("on behalf of %.150q", caller))
 }
 
 // dialLeader returns the connection to the next server of the route, and the context in which to pass on the call of ctx. The

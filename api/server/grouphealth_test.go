@@ -5,7 +5,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 )
@@ -93,16 +92,6 @@ func TestGroupHealth(t *testing.T) {
 			require.Contains(f.t, group.GetConcerns()[0].GetDetail(), "a: BAD: row 7")
 			require.EqualValues(f.t, 1, group.GetRunning())
 		},
-		"a broken worker is named until it leaves": func(f *groupFixture) {
-			for _, id := range []fsm.DispatcherID{f.a, f.b} {
-				f.fail(id, false)
-				f.Log.Run(f.t, id, "g/w2")
-			}
-			f.Log.Pass(f.t, 3000)
-			require.Contains(f.t, f.requireHealth("degraded NODE_SUSPECT").GetConcerns()[0].GetDetail(), "g/w1")
-			f.expire("g/w1")
-			f.requireHealth("ok")
-		},
 		"parked and paused": func(f *groupFixture) {
 			f.fail(f.a, true)
 			require.EqualValues(f.t, 1, f.requireHealth("degraded SHARD_PARKED!").GetParked())
@@ -118,7 +107,7 @@ func TestGroupHealth(t *testing.T) {
 	}
 }
 
-func TestGroupHealthAtLevel5(t *testing.T) {
+func TestGroupHealthAfterErrorsAndCrashes(t *testing.T) {
 	for name, test := range map[string]func(*groupFixture){
 		"a rare error is no concern": func(f *groupFixture) {
 			f.fail(f.a, false)
@@ -194,7 +183,6 @@ func TestGroupHealthAtLevel5(t *testing.T) {
 			f.requireHealth("ok")
 		},
 		"a shard that kills old workers slowly": func(f *groupFixture) {
-			setLevel(f.t, f.Cluster, fsm.Level6)
 			f.fail(f.a, false)
 			for range 3 {
 				f.Log.Pass(f.t, 300_000)
@@ -207,7 +195,6 @@ func TestGroupHealthAtLevel5(t *testing.T) {
 			require.Equal(f.t, "a", f.requireHealth("degraded WORKERS_CRASHING").GetConcerns()[0].GetShard())
 		},
 		"the isolation of most shards points to the release": func(f *groupFixture) {
-			setLevel(f.t, f.Cluster, fsm.Level6)
 			f.expire("g/w1")
 			for _, id := range []fsm.DispatcherID{f.a, f.a, f.b, f.b} {
 				f.Log.Run(f.t, id, "g/w2")
@@ -232,7 +219,6 @@ func TestGroupHealthAtLevel5(t *testing.T) {
 	} {
 		bubble(t, name, func(t *testing.T) {
 			f := newGroupFixture(t)
-			setLevel(t, f.Cluster, fsm.Level5)
 			f.Log.Pass(t, 5000)
 			test(f)
 		})
@@ -248,17 +234,11 @@ func TestTheLimitOfShardsPerWorker(t *testing.T) {
 			group, _ := f.client.Group(t.Context(), "g", nil)
 			return group, err
 		}
-		before := newest(f.Cluster)
 		_, err := update(&weirv1.UpdateGroupRequest{MaxShardsPerWorker: 5})
-		require.Equal(t, "FEATURE_LEVEL", client.Reason(err))
-		require.Equal(t, before, newest(f.Cluster), "a server of release 0.3.0 could not decode the entry")
-
-		setLevel(t, f.Cluster, fsm.Level5)
-		_, err = update(&weirv1.UpdateGroupRequest{MaxShardsPerWorker: 5})
 		require.NoError(t, err)
 		group, err := update(&weirv1.UpdateGroupRequest{Placement: &weirv1.PlacementRules{SpreadBy: "zone"}})
 		require.NoError(t, err)
-		require.EqualValues(t, 5, group.GetMaxShardsPerWorker(), "a client of release 0.3.0 does not know the limit")
+		require.EqualValues(t, 5, group.GetMaxShardsPerWorker(), "the request leaves the limit alone")
 
 		group, err = update(&weirv1.UpdateGroupRequest{UpdateFields: []string{"max_shards_per_worker"}})
 		require.NoError(t, err)

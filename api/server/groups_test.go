@@ -26,7 +26,6 @@ type groupFixture struct {
 
 func newGroupFixture(t *testing.T) *groupFixture {
 	c, cl := seeded(t)
-	setLevel(t, c, fsm.Level4)
 	f := &groupFixture{Cluster: c, t: t, client: cl, before: newest(c)}
 	f.apply(&fsm.CreateGroup{Name: "g", Shards: []string{"a", "b"}})
 	f.b = c.Log.View().Meta().LastDispatcher
@@ -43,29 +42,6 @@ func (f *groupFixture) apply(command fsm.Command) { f.Log.MustApply(f.t, command
 
 func (f *groupFixture) moveA() {
 	f.apply(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: f.a, From: "g/w1", To: "g/w2"})
-}
-
-// An entry that an older server cannot decode would stop that server.
-func TestGroupsAreNotProposedBelowLevel4(t *testing.T) {
-	atEachLevel(t, func(t *testing.T, c *apitest.Cluster, cl *client.Client) {
-		ctx, api, before := within(t, soonEnough), weirv1.NewGroupsClient(cl), c.Log.View().Meta()
-		check := func(_ any, err error) {
-			t.Helper()
-			if before.Level >= fsm.Level4 {
-				require.NoError(t, err)
-				return
-			}
-			require.Equal(t, "FEATURE_LEVEL", client.Reason(err))
-			require.Equal(t, before.Index, newest(c))
-		}
-		check(cl.CreateGroup(ctx, &weirv1.CreateGroupRequest{Name: "g"}))
-		check(cl.ChangeShards(ctx, &weirv1.ChangeShardsRequest{Group: "g", Add: []string{"a"}}))
-		check(api.UpdateGroup(ctx, &weirv1.UpdateGroupRequest{Name: "g"}))
-		check(api.PauseGroup(ctx, &weirv1.PauseGroupRequest{Name: "g"}))
-		check(api.ResumeGroup(ctx, &weirv1.ResumeGroupRequest{Name: "g"}))
-		check(api.RemoveGroup(ctx, &weirv1.RemoveGroupRequest{Name: "g"}))
-		check(cl.NodeDialer().Register(ctx, session.Registration{Node: "g/w", Group: "g", LeaseMS: 2000, ClockClass: 1, Protocol: 1}))
-	})
 }
 
 func TestAMissingClockClassNamesTheValidOnes(t *testing.T) {

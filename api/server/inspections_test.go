@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/api/server"
@@ -108,20 +107,5 @@ func TestALostSlotNeedsActionAndIsNotResumed(t *testing.T) {
 			}
 		}
 		require.Equal(t, []string{"SEVERITY_ACTION_REQUIRED SLOT_LOST weir changefeed resume shop --recopy"}, concerns)
-	})
-}
-
-func TestOlderAgentsAreNotAskedToInspect(t *testing.T) {
-	withPausedChangefeeds(t, map[string]string{"shop": sourceA}, func(t *testing.T, w *slotFixture, state *inspectedState) {
-		node := w.register("old")
-		for range 10 { // each poll takes a second
-			resp, err := weirv1.NewNodeTasksClient(w.api).PollTasks(t.Context(),
-				&weirv1.PollTasksRequest{Node: "old", Incarnation: uint64(node.Incarnation)})
-			require.NoError(t, err)
-			require.Empty(t, resp.GetStart())
-		}
-		state.mu.Lock()
-		defer state.mu.Unlock()
-		assert.Contains(t, state.failures["shop"], "start an agent of this release")
 	})
 }

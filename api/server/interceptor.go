@@ -49,6 +49,7 @@ func (s *Server) interceptUnary(
 	if scope.Of(ctx).Limited() {
 		handler = s.teamHandler(handler)
 	}
+	handler = s.fromMinLevel(handler)
 	_, bounded := ctx.Deadline()
 	if _, worker := workerOf(ctx); worker || !bounded { // a worker may not hold a call open by asking for a future index
 		var cancel context.CancelFunc

@@ -37,7 +37,7 @@ func (s *Server) ListMembers(ctx context.Context, req *weirv1.ListMembersRequest
 
 // Join implements weir.v1.
 func (s *Server) Join(ctx context.Context, req *weirv1.JoinRequest) (*weirv1.JoinResponse, error) {
-	view, err := s.membershipView()
+	view, err := s.host.LocalView()
 	if err != nil {
 		return nil, err
 	}
@@ -66,9 +66,6 @@ func (s *Server) Join(ctx context.Context, req *weirv1.JoinRequest) (*weirv1.Joi
 
 // RemoveServer implements weir.v1.
 func (s *Server) RemoveServer(ctx context.Context, req *weirv1.RemoveServerRequest) (*weirv1.RemoveServerResponse, error) {
-	if _, err := s.membershipView(); err != nil {
-		return nil, err
-	}
 	s.removing.Lock()
 	defer s.removing.Unlock()
 	id := fsm.ServerID(req.GetId())
@@ -91,15 +88,6 @@ func (s *Server) TransferLeadership(
 		return nil, err
 	}
 	return &weirv1.TransferLeadershipResponse{Header: s.localHeader(), Leader: string(leader)}, nil
-}
-
-// membershipView returns the leader's state if every server can decode membership commands.
-func (s *Server) membershipView() (*fsm.View, error) {
-	view, err := s.host.LocalView()
-	if err != nil {
-		return nil, err
-	}
-	return view, s.host.Rejection(view.RequireLevel(fsm.Level3))
 }
 
 func (s *Server) membership() Membership {

@@ -74,17 +74,10 @@ func (s *Server) mutateMerged(ctx context.Context, req mutation) (fsm.Verdict, e
 	if err != nil {
 		return fsm.Verdict{}, err
 	}
-	return s.proposeMerged(ctx, view, s.host.DerivedProposal(req, command))
-}
-
-// proposeMerged proposes commands that were computed from a linearizable view, and returns the first one's verdict. The caller
-// must have held s.merging since before that read.
-func (s *Server) proposeMerged(ctx context.Context, view *fsm.View, proposals ...fsm.Proposal) (fsm.Verdict, error) {
-	for i := range proposals {
-		proposals[i].Term = view.Meta().Term // in a later term, another leader may have changed what the view showed
-	}
+	p := s.host.DerivedProposal(req, command)
+	p.Term = view.Meta().Term // in a later term, another leader may have changed what the view showed
 	// The lock must be held until the outcome is known, even if the caller has gone.
-	verdicts, err := s.host.ProposeAll(context.WithoutCancel(ctx), proposals...)
+	verdicts, err := s.host.ProposeAll(context.WithoutCancel(ctx), p)
 	if err != nil {
 		return fsm.Verdict{}, err
 	}

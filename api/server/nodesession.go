@@ -259,8 +259,10 @@ func (s *Server) sessionRejection(lead host.Leadership, hello session.Hello) *se
 	if s.host.Stopping() {
 		return &session.Close{Reason: "SERVER_STOPPING", Text: "this server is shutting down; try another server"}
 	}
+	if err := s.checkMinLevel(); err != nil && lead.Leading {
+		return &session.Close{Reason: outcome.ReasonLevelTooLow, Text: err.Error()}
+	}
 	if lead.Leading && !s.acceptsSessions() {
-		// After a rejection with any other reason, the nodes of earlier releases would not go on to the next server.
 		return &session.Close{Reason: outcome.ReasonNotLeader, Text: "this server was elected, but cannot renew leases now; try another server"}
 	}
 	if contact, _ := s.replica.Contact(); !contact && !lead.Leading {
@@ -278,7 +280,19 @@ func (s *Server) sessionRejection(lead host.Leadership, hello session.Hello) *se
 	if err := checkCluster(view, hello.Cluster); err != nil {
 		return &session.Close{Reason: outcome.ReasonWrongCluster, Text: err.Error()}
 	}
+	if isOutdatedAgent(&hello) {
+		return &session.Close{
+			Reason: outcome.ReasonNodeTooOld,
+			Text:   fmt.Sprintf("node %s reads PostgreSQL and declares no version, so it is too old for this server; upgrade it", hello.Node),
+		}
+	}
 	return nil
+}
+
+// isOutdatedAgent recognizes an agent of release 0.3.0 or earlier, which sends no version. Beside newer agents, it could empty a replica
+// unnoticed or have a table copied forever. That takes the built-in PostgreSQL source, so for any other node the version is optional.
+func isOutdatedAgent(hello *session.Hello) bool {
+	return hello.Version == "" && hello.Schemes != nil && slices.Contains(hello.Schemes.Sources, "postgres")
 }
 
 // leaderStream implements session.LeaderStream over gRPC. Its calls end at the latest when the handler returns.

@@ -70,7 +70,6 @@ func TestWatchOwnersSendsOnlyChanges(t *testing.T) {
 func TestWatchOwnersSkipsServersThatAreBehind(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 4)
-		setLevel(t, c, fsm.Level4)
 		c.Server("s2").Freeze() // lacks the group
 		c.Log.MustApply(t, &fsm.CreateGroup{Name: "g", Shards: []string{"a"}})
 		c.Server("s4").Freeze() // lacks the shard b

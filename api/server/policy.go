@@ -5,7 +5,6 @@ import (
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/rpc/commands"
 )
 
 // GetPolicy implements weir.v1.
@@ -19,32 +18,11 @@ func (s *Server) GetPolicy(ctx context.Context, req *weirv1.GetPolicyRequest) (*
 
 // SetPolicy implements weir.v1.
 func (s *Server) SetPolicy(ctx context.Context, req *weirv1.SetPolicyRequest) (*weirv1.SetPolicyResponse, error) {
-	v, err := s.changePolicy(ctx, req)
+	v, err := s.mutate(ctx, req)
 	if err != nil {
 		return nil, err
 	}
 	return &weirv1.SetPolicyResponse{Header: s.verdictHeader(v)}, nil
-}
-
-// changePolicy proposes one policy change at a time, which level 1 needs; see changePolicyBelowLevel3.
-func (s *Server) changePolicy(ctx context.Context, req *weirv1.SetPolicyRequest) (fsm.Verdict, error) {
-	s.merging.Lock()
-	defer s.merging.Unlock()
-	view, err := s.replica.Read(ctx)
-	if err != nil {
-		return fsm.Verdict{}, err
-	}
-	command, err := commands.Of(view, req)
-	if err != nil {
-		return fsm.Verdict{}, err
-	}
-	if first, retry := s.level1PolicyVerdict(view, req); retry {
-		return first, s.host.Rejection(first)
-	}
-	if view.Meta().Level < fsm.Level3 {
-		return s.changePolicyBelowLevel3(ctx, view, req, command)
-	}
-	return s.host.Propose(ctx, req.GetHeader(), command)
 }
 
 func policyToProto(p fsm.Policy) *weirv1.Policy {

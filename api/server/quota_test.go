@@ -20,7 +20,6 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/base/capability"
 	"github.com/weir-project/weir/internal/base/identity/grpctls"
 	"github.com/weir-project/weir/internal/rpc/outcome"
 )
@@ -38,7 +37,7 @@ func reportsTo(received chan<- fsm.PlacementReport) apitest.Hooks {
 
 func TestAWorkersOpenCallsLeaveRoomForOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, _ := newLevel4Cluster(t)
+		c, _ := newRevocationCluster(t)
 		const calls = 1000
 		worker, ended := weirv1.NewGroupsClient(c.connAs(t, "g.worker", "s2")), make(chan error, calls)
 		for range calls {
@@ -82,7 +81,7 @@ func TestAFollowerRelaysMoreSessionsThanFitOneConnection(t *testing.T) {
 
 func TestAnUnfinishedRequestIsDropped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, _ := newLevel4Cluster(t)
+		c, _ := newRevocationCluster(t)
 		for _, method := range []string{weirv1.Groups_GetGroup_FullMethodName, weirv1.Groups_WatchOwners_FullMethodName} {
 			began := time.Now()
 			stream, err := c.connAs(t, "g.worker", "s1").NewStream(within(t, time.Hour), &grpc.StreamDesc{ClientStreams: true}, method)
@@ -95,7 +94,7 @@ func TestAnUnfinishedRequestIsDropped(t *testing.T) {
 
 func TestAWorkersGroupIsBoundedAndItsUnreadWatchIsDropped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, _ := newLevel4Cluster(t)
+		c, _ := newRevocationCluster(t)
 		groups := weirv1.NewGroupsClient(c.connAs(t, "g.worker", "s1"))
 		_, err := groups.CreateGroup(t.Context(), &weirv1.CreateGroupRequest{Header: header("a"), Name: "g", Count: fsm.MaxShardsPerCommand + 1})
 		require.ErrorContains(t, err, "10000")
@@ -123,7 +122,7 @@ func TestAWorkersGroupIsBoundedAndItsUnreadWatchIsDropped(t *testing.T) {
 
 func TestARegistrationStormIsLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, _ := newLevel4Cluster(t)
+		c, _ := newRevocationCluster(t)
 		policy := c.Log.View().Meta().Policy
 		policy.KeepRequests = 1000
 		c.Log.MustApply(t, &fsm.SetPolicy{Policy: policy})
@@ -148,7 +147,7 @@ func TestARegistrationStormIsLimited(t *testing.T) {
 
 func TestARejectedWorkerIsToldItsCertificateAndExplainsItsGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, _ := newLevel4Cluster(t)
+		c, _ := newRevocationCluster(t)
 		c.Log.MustApply(t, &fsm.CreateGroup{Name: "g", Count: 1})
 		for _, caller := range []string{"ann.operator", "g.reader", "g.agent"} {
 			_, err := weirv1.NewNodeSessionClient(c.connAs(t, caller, "s1")).Register(t.Context(), joinRequest("g/w", "g"))
@@ -164,7 +163,7 @@ func TestARejectedWorkerIsToldItsCertificateAndExplainsItsGroup(t *testing.T) {
 
 func TestACertificateThatExpiresSoonIsAConcern(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, _ := newLevel4Cluster(t)
+		c, _ := newRevocationCluster(t)
 		expiring := func() (subjects []string) {
 			resp, err := weirv1.NewOverviewClient(c.connAs(t, "ann.operator", "s1")).ListConcerns(t.Context(), &weirv1.ListConcernsRequest{})
 			require.NoError(t, err)
@@ -180,32 +179,5 @@ func TestACertificateThatExpiresSoonIsAConcern(t *testing.T) {
 		_, err := worker.Status(t.Context(), false, nil)
 		require.NoError(t, err)
 		require.Equal(t, []string{"certificate g.worker.weir"}, expiring())
-	})
-}
-
-func TestMixedAgentsAreNamedAndRunNoTaskThatAllMustUnderstand(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := apitest.New(t, 1)
-		c.Log.MustApply(t, &fsm.AnnounceServer{Server: "s1", Address: apitest.Address("s1"), HighestLevel: fsm.Level4})
-		c.Log.MustApply(t, &fsm.SetFeatureLevel{Level: fsm.Level4})
-		for name, capabilities := range map[fsm.NodeName][]string{"old": nil, "new": capability.OfAgent()} {
-			inc := c.Log.MustApply(t, &fsm.RegisterNode{Node: name, LeaseMS: 2000, ClockClass: 1, Protocol: 1}).Facts.Incarnation
-			_, err := weirv1.NewNodeTasksClient(c.Conn("s1")).PollTasks(t.Context(), &weirv1.PollTasksRequest{
-				Node: string(name), Incarnation: uint64(inc), Capabilities: capabilities,
-			})
-			require.NoError(t, err)
-			node, err := c.Client().Node(t.Context(), string(name), nil)
-			require.NoError(t, err)
-			require.Equal(t, capabilities, node.GetCapabilities())
-		}
-		_, err := weirv1.NewSourcesClient(c.Conn("s1")).InstallEventTrigger(t.Context(), &weirv1.InstallEventTriggerRequest{
-			Header: header("install"), Source: "postgres://weir@db/app",
-		})
-		requireStatusReason(t, "NODE_OUTDATED", err)
-		require.ErrorContains(t, err, "(old)")
-		concerns, err := c.Client().Concerns(t.Context(), &weirv1.ListConcernsRequest{})
-		require.NoError(t, err)
-		require.Len(t, concerns.GetConcerns(), 1)
-		require.Equal(t, "old", concerns.GetConcerns()[0].GetNode())
 	})
 }

@@ -8,13 +8,10 @@ import (
 	"strings"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/status"
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/internal/rpc/apierror"
-	"github.com/weir-project/weir/internal/rpc/host"
 	"github.com/weir-project/weir/internal/rpc/outcome"
 )
 
@@ -157,15 +154,8 @@ func relayStream[M any](s *Server, method string, req any, client grpc.ServerStr
 
 // relayResult converts the end of the leader's stream to the status for the client.
 func (s *Server) relayResult(err error, route leaderRoute) error {
-	switch {
-	case errors.Is(err, io.EOF):
+	if errors.Is(err, io.EOF) {
 		return nil
-	case status.Code(err) == codes.PermissionDenied:
-		// This server has authorized the caller. A leader of release 0.2.0 does not know relays: it takes this server for
-		// the caller, and denies the call. That must not end the client's search for a server, so the client is redirected
-		// instead.
-		return s.toStatus(s.host.NotLeader(host.Leadership{Leader: route.leader}), false).Err()
-	default:
-		return s.toStatus(s.forwardingError(err, nil, route), false).Err()
 	}
+	return s.toStatus(s.forwardingError(err, nil, route), false).Err()
 }

@@ -128,7 +128,6 @@ func TestAuthorizationHoldsThroughTwoRelays(t *testing.T) {
 			}
 		}), ca}
 		acknowledge(c.Cluster)
-		c.raiseToLevel4(t)
 		time.Sleep(5 * time.Second)
 		stream, err := openAsN1(t, c.behindBalancer(t, "n1.agent", "s3"))
 		require.NoError(t, err)

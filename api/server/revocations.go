@@ -12,7 +12,7 @@ import (
 
 // Revoke implements weir.v1.
 func (s *Server) Revoke(ctx context.Context, req *weirv1.RevokeRequest) (*weirv1.RevokeResponse, error) {
-	names, err := s.namesToChange(req.GetName())
+	names, err := namesToChange(req.GetName())
 	if err != nil {
 		return nil, err
 	}
@@ -32,7 +32,7 @@ func (s *Server) Revoke(ctx context.Context, req *weirv1.RevokeRequest) (*weirv1
 
 // Unrevoke implements weir.v1.
 func (s *Server) Unrevoke(ctx context.Context, req *weirv1.UnrevokeRequest) (*weirv1.UnrevokeResponse, error) {
-	names, err := s.namesToChange(req.GetName())
+	names, err := namesToChange(req.GetName())
 	if err != nil {
 		return nil, err
 	}
@@ -75,8 +75,8 @@ func checkNotCovered(view *fsm.View, id identity.Identity) error {
 		Next("issue a certificate with another name, or restore both with: weir tls unrevoke %s", wider)
 }
 
-// namesToChange returns the full names that a request's name stands for, if every server can decode the commands.
-func (s *Server) namesToChange(name string) ([]string, error) {
+// namesToChange returns the full names that a request's name stands for.
+func namesToChange(name string) ([]string, error) {
 	var names []string
 	for _, id := range identity.Expand(name) {
 		names = append(names, id.String())
@@ -85,11 +85,7 @@ func (s *Server) namesToChange(name string) ([]string, error) {
 		return nil, apierror.Malformed("name", "must be NAME, NAME.ROLE or NAME.ROLE.weir, where NAME has up to 128 letters, digits, "+
 			"hyphens, underscores and dots")
 	}
-	view, err := s.host.LocalView()
-	if err != nil {
-		return nil, err
-	}
-	return names, s.host.Rejection(view.RequireLevel(fsm.Level4))
+	return names, nil
 }
 
 // callerName returns the full name in the caller's certificate, or "" without TLS.

@@ -22,17 +22,9 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-func (c tlsCluster) raiseToLevel4(t *testing.T) {
-	for _, id := range []fsm.ServerID{"s1", "s2", "s3"} {
-		c.Log.MustApply(t, &fsm.AnnounceServer{Server: id, Address: apitest.Address(id), HighestLevel: fsm.Level4})
-	}
-	c.Log.MustApply(t, &fsm.SetFeatureLevel{Level: fsm.Level4})
-}
-
-// newLevel4Cluster returns a cluster and a client of the operator ann.
-func newLevel4Cluster(t *testing.T) (tlsCluster, weirv1.RevocationsClient) {
+// newRevocationCluster returns a cluster and a client of the operator ann.
+func newRevocationCluster(t *testing.T) (tlsCluster, weirv1.RevocationsClient) {
 	c := newTLSCluster(t)
-	c.raiseToLevel4(t)
 	return c, weirv1.NewRevocationsClient(c.ClientWith(client.Config{
 		Addresses: []string{apitest.Address("s2")}, TLS: client.TLSFiles(c.ca.Files("ann.operator", time.Hour)),
 	}))
@@ -46,7 +38,7 @@ func requireStatusReason(t *testing.T, want string, err error) {
 
 func TestARevokedNameCanCallNothingUntilItIsUnrevoked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, admin := newLevel4Cluster(t)
+		c, admin := newRevocationCluster(t)
 		methods := registeredMethods(t, c.connAs(t, "ann.operator", "s1"))
 		resp, err := admin.Revoke(t.Context(), &weirv1.RevokeRequest{Name: "bob", Why: "left"})
 		require.NoError(t, err)
@@ -75,7 +67,7 @@ func TestARevokedNameCanCallNothingUntilItIsUnrevoked(t *testing.T) {
 
 func TestEveryNameThatRevokesATeamsCertificateRestoresIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, admin := newLevel4Cluster(t)
+		c, admin := newRevocationCluster(t)
 		for _, role := range []string{"operator", "reader"} {
 			full, limited := "bob."+role, "bob.group-"+role
 			forms := []string{"bob", full, full + ".weir", limited}
@@ -98,7 +90,7 @@ func TestEveryNameThatRevokesATeamsCertificateRestoresIt(t *testing.T) {
 
 func TestRevocationsThatWouldLockOutAreRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, admin := newLevel4Cluster(t)
+		_, admin := newRevocationCluster(t)
 		for name, want := range map[string]string{
 			"ann": "REVOCATION_UNSAFE", "ann.operator.weir": "REVOCATION_UNSAFE", "s3": "REVOCATION_UNSAFE", "s3.server": "REVOCATION_UNSAFE",
 			"": "MALFORMED", "a b": "MALFORMED", "n1.agnet.weir": "MALFORMED", "s3.agent": "", "ann.reader": "",
@@ -106,17 +98,6 @@ func TestRevocationsThatWouldLockOutAreRejected(t *testing.T) {
 			_, err := admin.Revoke(t.Context(), &weirv1.RevokeRequest{Name: name})
 			require.Equal(t, want, client.Reason(err), "%q: %v", name, err)
 		}
-	})
-}
-
-func TestRevocationIsNotProposedBelowLevel4(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newTLSCluster(t)
-		before := c.Log.View().Meta().Index
-		admin := weirv1.NewRevocationsClient(c.connAs(t, "ann.operator", "s1"))
-		_, err := admin.Revoke(t.Context(), &weirv1.RevokeRequest{Header: header("r"), Name: "bob"})
-		requireStatusReason(t, "FEATURE_LEVEL", err)
-		require.Equal(t, before, c.Log.View().Meta().Index, "older servers cannot decode the command")
 	})
 }
 
@@ -136,7 +117,7 @@ func TestLosingAccessEndsOpenStreamsAndConnections(t *testing.T) {
 	} {
 		t.Run(reason, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c, _ := newLevel4Cluster(t)
+				c, _ := newRevocationCluster(t)
 				ctx := within(t, time.Minute)
 				cc := c.connAs(t, map[string]string{"SERVER_REMOVED": "s3.server", "TLS_CERT_REVOKED": "bob.reader"}[reason], "s2")
 				bystander := c.connAs(t, "eve.reader", "s2")
@@ -189,7 +170,7 @@ func TestARelayedSessionEndsWhenItsAgentOrItsRelayLosesAccess(t *testing.T) {
 	} {
 		t.Run(reason, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c, _ := newLevel4Cluster(t)
+				c, _ := newRevocationCluster(t)
 				c.Server("s1").SetHooks(apitest.Hooks{Serve: func(ctx context.Context, _ session.LeaderStream, _ session.Hello) error {
 					<-ctx.Done()
 					return ctx.Err()
@@ -212,10 +193,10 @@ func TestARelayedSessionEndsWhenItsAgentOrItsRelayLosesAccess(t *testing.T) {
 
 func TestOnlyMembersMayForwardACaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, _ := newLevel4Cluster(t)
+		c, _ := newRevocationCluster(t)
 		outsider := c.connAs(t, "s9.server", "s1")
 		methods := registeredMethods(t, outsider)
-		c.Log.MustApply(t, &fsm.AnnounceServer{Server: "s9", Address: "s9:1", HighestLevel: fsm.Level4})
+		c.Log.MustApply(t, &fsm.AnnounceServer{Server: "s9", Address: "s9:1", HighestLevel: fsm.HighestLevel})
 		ctx := metadata.AppendToOutgoingContext(t.Context(), "weir-forwarded", "s9", "weir-caller", "ann.operator.weir")
 		for _, m := range methods {
 			err := callNaming(ctx, outsider, m, "ann")

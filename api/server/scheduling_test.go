@@ -11,45 +11,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/api/client"
-	"github.com/weir-project/weir/api/internal/apitest"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
 )
 
-// An entry that an older server cannot decode would stop that server.
-func TestPlacementControlsAreNotProposedBelowLevel4(t *testing.T) {
-	atEachLevel(t, func(t *testing.T, c *apitest.Cluster, cl *client.Client) {
-		ctx, api, before := within(t, soonEnough), weirv1.NewSchedulingClient(cl), c.Log.View().Meta()
-		n3, _ := c.Log.View().Node("n3")
-		rules := &weirv1.PlacementRules{Require: map[string]string{"zone": "a"}}
-		check := func(_ any, err error) {
-			t.Helper()
-			if before.Level >= fsm.Level4 {
-				require.NoError(t, err)
-				return
-			}
-			require.Equal(t, "FEATURE_LEVEL", client.Reason(err))
-			require.Equal(t, before.Index, c.Log.View().Meta().Index)
-		}
-		check(api.ConfigureNode(ctx, &weirv1.ConfigureNodeRequest{Name: "n1", Weight: 5}))
-		check(api.PinDispatcher(ctx, &weirv1.PinDispatcherRequest{Dispatcher: 1, Node: "n1"}))
-		check(api.SetPlacementRules(ctx, &weirv1.SetPlacementRulesRequest{Changefeed: "feed"}))
-		check(weirv1.NewChangefeedsClient(cl).CreateChangefeed(ctx, &weirv1.CreateChangefeedRequest{
-			Name: "new", Source: "in:", Sink: "out:", SinkFenced: true, Placement: rules,
-		}))
-		check(cl.NodeDialer().Register(ctx, session.Registration{Node: "n9", LeaseMS: 2000, ClockClass: 1, Protocol: 1, Labels: "zone=a"}))
-		check(cl.SetPolicy(ctx, &weirv1.SetPolicyRequest{Policy: &weirv1.Policy{BalanceOff: new(true)}, UpdateFields: []string{"balance_off"}}))
-		c.Log.MustApply(t, &fsm.Goodbye{Node: "n3", Incarnation: n3.Incarnation})
-		before = c.Log.View().Meta()
-		check(api.RemoveNode(ctx, &weirv1.RemoveNodeRequest{Name: "n3"}))
-	})
-}
-
 func TestARegistrationDeclaresLabelsAndAWeight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, cl := seeded(t)
-		setLevel(t, c, fsm.Level4)
+		_, cl := seeded(t)
 		ctx := within(t, soonEnough)
 		_, err := cl.NodeDialer().Register(ctx, session.Registration{
 			Node: "n9", LeaseMS: 2000, ClockClass: 1, Protocol: 1, Labels: "disk=ssd,zone=a", Weight: 300,
@@ -71,7 +40,6 @@ func TestARegistrationDeclaresLabelsAndAWeight(t *testing.T) {
 func TestReplacingThePolicyKeepsTheSchedulingSettingsThatItOmits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, cl := seeded(t)
-		setLevel(t, c, fsm.Level4)
 		ctx := within(t, soonEnough)
 		policy, err := cl.Policy(ctx, nil)
 		require.NoError(t, err)
@@ -94,7 +62,6 @@ func TestReplacingThePolicyKeepsTheSchedulingSettingsThatItOmits(t *testing.T) {
 func TestAPinIsAChangeOfItsDispatcher(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, cl := seeded(t)
-		setLevel(t, c, fsm.Level4)
 		for _, node := range []fsm.NodeName{"n2", ""} {
 			c.Log.MustApply(t, &fsm.PinDispatcher{Dispatcher: 3, Node: node})
 			resp, err := weirv1.NewChangesClient(cl).ListEntries(within(t, soonEnough), &weirv1.ListEntriesRequest{Descending: true, PageSize: 1})
@@ -111,7 +78,6 @@ func TestAPinIsAChangeOfItsDispatcher(t *testing.T) {
 func TestTheLeaderExplainsPlacementAndShowsItsPlan(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := seeded(t)
-		setLevel(t, c, fsm.Level4)
 		c.Log.Run(t, 2, "n1")
 		c.Log.MustApply(t, &fsm.PinDispatcher{Dispatcher: 2, Node: "n3"})
 		ctx, follower, before := within(t, soonEnough), c.Conn("s2"), c.Log.View().Meta().Index
@@ -142,7 +108,6 @@ func TestTheLeaderExplainsPlacementAndShowsItsPlan(t *testing.T) {
 func TestConcurrentUpdatesOfDifferentPlacementRulesBothApply(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, cl := seeded(t)
-		setLevel(t, c, fsm.Level4)
 		ctx, name := within(t, soonEnough), slices.Collect(c.Log.View().Changefeeds())[0].Name
 		update := func(id, value, field string) error {
 			_, err := weirv1.NewSchedulingClient(cl).SetPlacementRules(ctx, &weirv1.SetPlacementRulesRequest{

@@ -120,7 +120,7 @@ type Server struct {
 	// watchedAtStop says that watches were being served when the shutdown began. It is set before the host stops.
 	watchedAtStop bool
 
-	merging  sync.Mutex // see proposeMerged
+	merging  sync.Mutex // see mutateMerged
 	removing sync.Mutex // makes a removal's quorum check see the previous removal
 	// addingShards is the turn of mutateWithinQuota.
 	addingShards chan struct{}
@@ -140,7 +140,7 @@ func New(config Config) (*Server, error) {
 	}
 	dialing := conns.Config{Credentials: config.PeerCredentials, Dial: config.PeerDial}
 	s := &Server{
-		config: config, replica: config.backend(), limits: config.Limits.withDefaults(),
+		config: config, replica: config.Backend, limits: config.Limits.withDefaults(),
 		health: health.NewServer(),
 		peers:  conns.New(dialing),
 		quotas: quota.NewTable(), certificates: grpctls.StoreOf(config.Credentials),

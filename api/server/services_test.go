@@ -213,7 +213,9 @@ func TestEndedBarrierIsRetained(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, cl := seeded(t)
 		ctx := within(t, soonEnough)
-		_, err := cl.CreateChangefeed(ctx, &weirv1.CreateChangefeedRequest{Name: "solo", Source: "wal2json:s", Sink: "sqlite:k", SinkFenced: true})
+		_, err := cl.CreateChangefeed(ctx, &weirv1.CreateChangefeedRequest{
+			Name: "solo", Source: "wal2json:s", Sink: "sqlite:k", SinkFenced: true, Patterns: &weirv1.TablePatterns{Include: []string{"*.*"}},
+		})
 		require.NoError(t, err, "tables come later")
 		solo, err := cl.Changefeed(ctx, "solo", nil)
 		require.NoError(t, err)
@@ -412,7 +414,6 @@ func TestPoliciesAreReadAndReplaced(t *testing.T) {
 				m.Set(f, protoreflect.ValueOfUint64(uint64(1000+i)))
 			}
 		}
-		setLevel(t, c, fsm.Level4)
 		*p.SplitRowsPerSecond, *p.LoadWindowMs = 8000, 20_000
 		_, err = cl.SetPolicy(ctx, &weirv1.SetPolicyRequest{Policy: p})
 		require.NoError(t, err)
@@ -448,7 +449,6 @@ func TestChangefeedIsUpdatedAndRewound(t *testing.T) {
 		require.Equal(t, "tester", feed.GetStatusBy())
 		_, err = cl.ResumeFrom(ctx, &weirv1.ResumeChangefeedRequest{Name: "feed", From: &weirv1.Position{Ts: 99}})
 		require.Equal(t, "MALFORMED", asError(t, err).Reason, "a changefeed cannot skip changes")
-		setLevel(t, c, fsm.Level4)
 		_, err = cl.ResumeFrom(ctx, &weirv1.ResumeChangefeedRequest{Name: "feed", From: &weirv1.Position{}, Recopy: true})
 		require.ErrorContains(t, err, "from must be omitted with recopy")
 		r, err := cl.ResumeFrom(ctx, &weirv1.ResumeChangefeedRequest{Name: "feed", Force: true, Validate: true})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weir-project/weir/api/internal/apitest"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fsm"
 )
 
 func TestStatusComparesTheStateHashesOfAllMembers(t *testing.T) {
@@ -24,7 +25,7 @@ func TestStatusComparesTheStateHashesOfAllMembers(t *testing.T) {
 		require.Equal(t, apitest.Address("s1"), st.GetLeaderAddress())
 		require.Equal(t, apitest.ClusterID, st.GetCluster())
 		require.Equal(t, uint64(7), st.GetGeneration())
-		require.Equal(t, uint32(1), st.GetLevel())
+		require.Equal(t, uint32(fsm.HighestLevel), st.GetLevel())
 		require.Equal(t, uint64(6), st.GetDispatchers(), "with the trigger")
 		require.Equal(t, uint32(3), st.GetNodes())
 		require.Equal(t, uint64(3000), st.GetHeader().GetLogTimeMs())

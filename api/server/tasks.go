@@ -34,10 +34,8 @@ func (s *Server) FinishTask(_ context.Context, req *weirv1.FinishTaskRequest) (*
 	return &weirv1.FinishTaskResponse{}, nil
 }
 
-// ChecksAccess reports whether an incarnation performs [Server.CheckAccess]. known is false until it has polled for tasks.
-func (s *Server) ChecksAccess(inc fsm.Incarnation) (checks, known bool) {
-	return s.tasks.ChecksAccess(inc)
-}
+// ChecksAccess reports whether an incarnation has shown that it performs [Server.CheckAccess], by polling for tasks.
+func (s *Server) ChecksAccess(inc fsm.Incarnation) bool { return s.tasks.HasPolled(inc) }
 
 // CheckAccess has a node test its access to the source and the sink of a changefeed. A failed test is a result, not an error.
 func (s *Server) CheckAccess(ctx context.Context, node fsm.Node, feed fsm.Changefeed) (*weirv1.TaskResult, error) {

@@ -3,7 +3,6 @@ package server
 import (
 	"cmp"
 	"context"
-	"fmt"
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
@@ -32,32 +31,7 @@ func (s *Server) UpgradeCluster(ctx context.Context, req *weirv1.UpgradeClusterR
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.UpgradeClusterResponse{Header: s.verdictHeader(v), Level: level, Warnings: upgradeWarnings(view, level)}, nil
-}
-
-// upgradeWarnings describes what runs now, but would be rejected at a higher level. Only level 5 adds a limit.
-func upgradeWarnings(view *fsm.View, level uint32) (warnings []*weirv1.Problem) {
-	if view.Meta().Level >= fsm.Level5 || level < fsm.Level5 {
-		return nil
-	}
-	for group := range view.Groups() {
-		live := 0
-		for n := range view.Workers(group.Name) {
-			if n.EndedAt == 0 {
-				live++
-			}
-		}
-		if live < view.MaxWorkers() {
-			continue
-		}
-		warnings = append(warnings, &weirv1.Problem{
-			Reason: fsm.LimitReached.String(), Severity: weirv1.ProblemSeverity_PROBLEM_SEVERITY_WARNING,
-			Detail: fmt.Sprintf("group %s has %d live workers, and feature level %d rejects a new or restarted one beyond %d (half of max_nodes)",
-				group.Name, live, level, view.MaxWorkers()),
-			Remedy: fmt.Sprintf("leave room for a rolling deployment with: weir policy set max_nodes=%d", 4*live),
-		})
-	}
-	return warnings
+	return &weirv1.UpgradeClusterResponse{Header: s.verdictHeader(v), Level: level}, nil
 }
 
 // awaitAnnouncements returns the state once every voter has announced the level, or after a short wait.

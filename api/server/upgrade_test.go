@@ -23,7 +23,7 @@ func (r extraVoter) Members() []server.RaftMember {
 
 func TestUpgradeRequiresEveryVoter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := apitest.New(t, 2, func(cfg *server.Config) { cfg.Backend = extraVoter{cfg.Backend} })
+		c := apitest.NewAt(t, fsm.MinLevel, 2, func(cfg *server.Config) { cfg.Backend = extraVoter{cfg.Backend} })
 		cl, ctx := c.Client("s2"), within(t, 20*time.Second)
 		announce := func(id fsm.ServerID, level uint32) {
 			c.Log.MustApply(t, &fsm.AnnounceServer{Server: id, Address: apitest.Address(id), HighestLevel: level})
@@ -36,14 +36,14 @@ func TestUpgradeRequiresEveryVoter(t *testing.T) {
 		}
 		announce("s1", fsm.HighestLevel)
 		announce("s2", fsm.HighestLevel)
-		for _, next := range []uint32{fsm.Level1, fsm.HighestLevel} {
+		for _, next := range []uint32{fsm.MinLevel, fsm.HighestLevel} {
 			_, err := cl.UpgradeCluster(ctx, &weirv1.UpgradeClusterRequest{})
 			require.Equal(t, "FEATURE_LEVEL", client.Reason(err))
 			require.ErrorContains(t, err, "s3")
-			requireLevels(fsm.Level1, 0)
+			requireLevels(fsm.MinLevel, 0)
 			announce("s3", next)
 		}
-		requireLevels(fsm.Level1, fsm.HighestLevel)
+		requireLevels(fsm.MinLevel, fsm.HighestLevel)
 		for range 2 {
 			resp, err := cl.UpgradeCluster(ctx, &weirv1.UpgradeClusterRequest{})
 			require.NoError(t, err)
@@ -55,7 +55,7 @@ func TestUpgradeRequiresEveryVoter(t *testing.T) {
 
 func TestUpgradeWaitsForARestartedServerToAnnounceItsLevel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := apitest.New(t, 2)
+		c := apitest.NewAt(t, fsm.MinLevel, 2)
 		cl, ctx := c.Client("s1"), within(t, 20*time.Second)
 		c.Log.MustApply(t, &fsm.AnnounceServer{Server: "s1", Address: apitest.Address("s1"), HighestLevel: fsm.HighestLevel})
 		_, err := cl.Status(ctx, false, nil) // connect first, so that the upgrade arrives before the announcement
@@ -68,23 +68,5 @@ func TestUpgradeWaitsForARestartedServerToAnnounceItsLevel(t *testing.T) {
 		resp, err := cl.UpgradeCluster(ctx, &weirv1.UpgradeClusterRequest{})
 		require.NoError(t, err)
 		require.EqualValues(t, fsm.HighestLevel, resp.GetLevel())
-	})
-}
-
-func TestAWorkerThatNeedsAHigherLevelIsReported(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := apitest.New(t, 3)
-		setLevel(t, c, fsm.Level3) // the last one without groups
-		conn, ctx := c.Conn("s2"), within(t, 20*time.Second)
-		_, err := weirv1.NewNodeSessionClient(conn).Register(ctx, &weirv1.RegisterRequest{
-			Header: header("one"), Node: "g/w", Group: "g", LeaseMs: 10_000, ClockClass: 1, Protocol: 1,
-		})
-		require.Error(t, err)
-		concerns, err := weirv1.NewOverviewClient(conn).ListConcerns(ctx, &weirv1.ListConcernsRequest{})
-		require.NoError(t, err)
-		require.Contains(t, concerns.String(), "Rejected g/w with FEATURE_LEVEL")
-		counts := map[string]uint64{}
-		c.Server("s1").API.EachRejectionCount(func(group, reason string, n uint64) { counts[group+" "+reason] = n })
-		require.Equal(t, map[string]uint64{"g FEATURE_LEVEL": 1}, counts)
 	})
 }

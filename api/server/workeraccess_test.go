@@ -16,7 +16,7 @@ func joinRequest(node, group string) *weirv1.RegisterRequest {
 
 func TestOnlyAGroupsCertificateJoinsIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, _ := newLevel4Cluster(t)
+		c, _ := newRevocationCluster(t)
 		for _, try := range [][3]string{
 			{"g.worker", "g/w", ""}, // as an agent
 			{"g.worker", "g", ""},
@@ -44,7 +44,7 @@ func TestOnlyAGroupsCertificateJoinsIt(t *testing.T) {
 
 func TestAWorkerCannotActAsAnotherNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, _ := newLevel4Cluster(t)
+		c, _ := newRevocationCluster(t)
 		agent := c.Log.MustApply(t, &fsm.RegisterNode{Node: "g/agent", LeaseMS: 2000, ClockClass: 1, Protocol: 1}).Facts.Incarnation
 		worker, ctx := weirv1.NewNodeSessionClient(c.connAs(t, "g.worker", "s1")), t.Context()
 		denied := func(_ any, err error) {
@@ -68,7 +68,7 @@ func TestAWorkerCannotActAsAnotherNode(t *testing.T) {
 
 func TestAWorkersRequestIDsAreItsOwn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, _ := newLevel4Cluster(t)
+		c, _ := newRevocationCluster(t)
 		create := func(caller, group string, at fsm.ServerID) (replayed bool) {
 			resp, err := weirv1.NewGroupsClient(c.connAs(t, caller, at)).CreateGroup(t.Context(), &weirv1.CreateGroupRequest{
 				Header: &weirv1.RequestHeader{RequestId: "deploy", Fingerprint: "same"}, Name: group,
@@ -85,7 +85,7 @@ func TestAWorkersRequestIDsAreItsOwn(t *testing.T) {
 
 func TestAWorkersStatusCountsNoWork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, _ := newLevel4Cluster(t)
+		c, _ := newRevocationCluster(t)
 		c.Log.Seed(t)
 		s, err := weirv1.NewClusterClient(c.connAs(t, "g.worker", "s2")).GetStatus(t.Context(), &weirv1.GetStatusRequest{ProbeMembers: true})
 		require.NoError(t, err)
@@ -96,7 +96,7 @@ func TestAWorkersStatusCountsNoWork(t *testing.T) {
 
 func TestRevokingAGroupsCertificateEndsItsWatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, admin := newLevel4Cluster(t)
+		c, admin := newRevocationCluster(t)
 		c.Log.MustApply(t, &fsm.CreateGroup{Name: "g", Count: 1})
 		stream, err := weirv1.NewGroupsClient(c.connAs(t, "g.worker", "s2")).WatchOwners(t.Context(), &weirv1.WatchOwnersRequest{Group: "g"})
 		require.NoError(t, err)

@@ -48,7 +48,7 @@ type Heartbeat struct {
 	Leaving bool
 	// Traffic is nil unless the node serves requests.
 	Traffic *Traffic
-	// Watchers is nil unless the node is a worker after release 0.5.0.
+	// Watchers is nil unless the node is a group's worker.
 	Watchers *Watchers
 }
 
@@ -136,10 +136,6 @@ func (r *Report) AddFailure(pair Pair, f Failure) {
 // FailureOf returns the description of one of the reports in one line, and the newer token that has fenced its placement, or 0.
 func (r *Report) FailureOf(report *fsm.PlacementReport) (detail string, newerToken fsm.Epoch) {
 	failure := r.Failures[Pair{Dispatcher: report.Dispatcher, Epoch: report.Epoch}]
-	if report.Reason == "FENCED" && failure.NewerToken == 0 {
-		token, _ := fsm.ParseToken(advice.NewerToken(report.Detail)) // 0 if the node names none
-		failure.NewerToken = fsm.Epoch(token)
-	}
 	if failure.Parts.Summary != "" {
 		return failure.Parts.Fit().String(), failure.NewerToken
 	}

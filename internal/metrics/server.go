@@ -113,7 +113,6 @@ func leaderLeaseMetrics() []family[serverStatus] {
 			[2]string{"served", "refused"}, func(c *counts) [2]uint64 { return [2]uint64{c.Sessions, c.RefusedSessions} }),
 		pair("weir_leader_expiries_total", "Node expiries applied, or rejected because of a newer heartbeat.", "outcome",
 			[2]string{"applied", "refused"}, func(c *counts) [2]uint64 { return [2]uint64{c.Expiries, c.ExpiriesRefused} }),
-		gauge("weir_leader_expiries_held", "Deprecated: always 0, because no expiry is held back.", func(serverStatus) float64 { return 0 }),
 		labeled(prometheus.GaugeValue, "weir_leader_expiry_margin_min_seconds",
 			"Minimum time by which a node's silence exceeded its lease when it was expired.", nil,
 			func(s serverStatus, emit func(float64, ...string)) {

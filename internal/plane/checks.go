@@ -12,7 +12,7 @@ import (
 type taskChecker struct{ plane *Plane }
 
 // CanCheck implements leader.Checker.
-func (c taskChecker) CanCheck(inc fsm.Incarnation) (can, known bool) {
+func (c taskChecker) CanCheck(inc fsm.Incarnation) bool {
 	return c.plane.API.ChecksAccess(inc)
 }
 

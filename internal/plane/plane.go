@@ -131,6 +131,9 @@ func (p *Plane) InContact() bool {
 
 // lead runs the control loop for one leader term.
 func (p *Plane) lead(ctx context.Context, term uint64) {
+	if !p.awaitMinLevel(ctx) {
+		return
+	}
 	err := p.Leader.Run(ctx, term)
 	if stuck, ok := errors.AsType[*leader.StuckError](err); ok {
 		p.log.Error("a leader loop is stuck", "term", term, "loop", stuck.Loop, "for", stuck.For, "goroutines", goroutineStacks())
@@ -146,6 +149,22 @@ func (p *Plane) lead(ctx context.Context, term uint64) {
 	}
 	p.Node.StepDown("the leader's loop ended: " + err.Error())
 	<-ctx.Done()
+}
+
+// awaitMinLevel waits until the replica has raised the feature level to [fsm.MinLevel], whose rules the control loop relies on. It
+// returns false if the term ends first. No lease is renewed or expired meanwhile, which is as safe as having no leader.
+func (p *Plane) awaitMinLevel(ctx context.Context) bool {
+	for {
+		changed := p.Node.Changed()
+		if view, _, ok := p.Node.Local(); ok && view.Meta().Level >= fsm.MinLevel {
+			return true
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return false
+		}
+	}
 }
 
 func (p *Plane) fail(err error) {

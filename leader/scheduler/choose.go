@@ -120,7 +120,7 @@ func (p *planner) best(pool *pool, c *choice, row fsm.Dispatcher) *member {
 
 // standing returns the parts of a member's rank that come from its own record and its room.
 func (p *planner) standing(c *choice, m *member) (r rank) {
-	if !p.shardPolicies || !p.overlooks(c, m) {
+	if !p.isGroup() || !p.overlooks(c, m) {
 		r = rank(m.trust) * rankTrust
 	}
 	if c.needsProven && m.warms && !m.proven {
@@ -161,7 +161,7 @@ func (p *planner) preference(pool *pool, c *choice, m *member) rank {
 	if len(pool.zones) > 1 && pool.zones[m.zone].held > c.fewest {
 		r = rankZone
 	}
-	if p.shardPolicies {
+	if p.isGroup() {
 		return r + p.shardPreference(c, m)
 	}
 	r += rank(c.streak.failedOn[m.name]) * rankFailedHere

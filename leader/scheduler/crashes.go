@@ -13,7 +13,7 @@ func (p *planner) crashesOf(row fsm.Dispatcher) crashpolicy.Shard {
 
 // probationMS returns the age below which a worker is on probation.
 func (p *planner) probationMS() uint64 {
-	if !p.shardPolicies {
+	if !p.isGroup() {
 		return 0
 	}
 	var oldestMS uint64

@@ -317,18 +317,6 @@ func TestCrash_IsolatedShardsTakeTurns(t *testing.T) {
 	require.False(t, w.evidence(poison+1).Isolated())
 }
 
-func TestCrash_Level5StillIsolates(t *testing.T) {
-	w := newGroupWorldAt(t, fsm.Level5, 16)
-	for range 3 {
-		w.process()
-	}
-	w.killUntilIsolated(400)
-	require.Equal(t, []int{0, 0, 0}, w.kill(400, 400, 400))
-	w.must(&fsm.AnnounceServer{Server: "s1", HighestLevel: fsm.Level6})
-	w.must(&fsm.SetFeatureLevel{Level: fsm.Level6})
-	require.LessOrEqual(t, w.killUntilIsolated(400), 5)
-}
-
 func TestAWorkerWhoseRequestsFailSharesWithAnIdlePeerAtOnce(t *testing.T) {
 	for _, failing := range []bool{false, true} {
 		w := newGroupWorld(t, 4)

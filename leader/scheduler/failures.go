@@ -42,20 +42,11 @@ type Suspect struct {
 	ranMS  uint64 // the shortest run of a shard before one of the failures
 }
 
-// Suspects returns the nodes that the scheduler avoids for a changefeed or a group, sorted by node and changefeed.
-func Suspects(view *fsm.View) []Suspect {
-	all := SuspectsOf(view, 0)
-	for group := range view.Groups() {
-		all = append(all, SuspectsOf(view, group.ID)...)
-	}
-	slices.SortFunc(all, compareSuspects)
-	return all
-}
-
-// SuspectsOf is Suspects for one group, or for all changefeeds if the id is zero.
+// SuspectsOf returns the nodes that the scheduler avoids for one group, or for any changefeed if the id is zero. They are sorted by node
+// and changefeed.
 func SuspectsOf(view *fsm.View, id fsm.ChangefeedID) []Suspect {
 	group, _ := view.ChangefeedByID(id)
-	if !group.IsGroup() || view.Meta().Level < fsm.Level5 {
+	if !group.IsGroup() {
 		group = fsm.Changefeed{}
 	}
 	return slices.DeleteFunc(slices.SortedFunc(maps.Values(readPast(view, &group).suspects), compareSuspects), func(s Suspect) bool {

@@ -24,7 +24,7 @@ func TestABrokenNodeIsProbedWithOneDispatcherAtATime(t *testing.T) {
 	for row := range r.s.Dispatchers() {
 		require.LessOrEqual(t, row.Failures, uint32(1), "dispatcher %d must be retried elsewhere", row.ID)
 	}
-	suspects := scheduler.Suspects(r.s.View())
+	suspects := allSuspects(r.s.View())
 	require.NotEmpty(t, suspects)
 	for _, s := range suspects {
 		require.Equal(t, fsm.NodeName("bad"), s.Node)
@@ -32,7 +32,7 @@ func TestABrokenNodeIsProbedWithOneDispatcherAtATime(t *testing.T) {
 
 	r.fails = nil
 	r.pass(600)
-	require.Empty(t, scheduler.Suspects(r.s.View()))
+	require.Empty(t, allSuspects(r.s.View()))
 	require.GreaterOrEqual(t, r.s.Load(r.incarnation("bad")).Placements, uint32(7))
 }
 
@@ -69,7 +69,7 @@ func TestADispatcherThatFailsEverywhereCondemnsNoNode(t *testing.T) {
 		tried[record.Node] = true
 	}
 	require.Len(t, tried, 3)
-	require.Empty(t, scheduler.Suspects(r.s.View()))
+	require.Empty(t, allSuspects(r.s.View()))
 }
 
 func TestADrainDoesNotFeedABrokenNode(t *testing.T) {
@@ -134,4 +134,13 @@ func TestAnOutageDoesNotBlockADrain(t *testing.T) {
 	r.in.Checks[1].OK = false
 	r.pass(5)
 	require.Equal(t, map[string]int{"n2": 10}, r.counts("a"))
+}
+
+// allSuspects returns the nodes that the scheduler avoids for any changefeed or group.
+func allSuspects(view *fsm.View) []scheduler.Suspect {
+	all := scheduler.SuspectsOf(view, 0)
+	for group := range view.Groups() {
+		all = append(all, scheduler.SuspectsOf(view, group.ID)...)
+	}
+	return all
 }

@@ -11,13 +11,7 @@ import (
 )
 
 func newGroupWorld(t *testing.T, shards uint32) *world {
-	return newGroupWorldAt(t, fsm.HighestLevel, shards)
-}
-
-func newGroupWorldAt(t *testing.T, level, shards uint32) *world {
 	w := newWorld(t)
-	w.must(&fsm.AnnounceServer{Server: "s1", HighestLevel: level})
-	w.must(&fsm.SetFeatureLevel{Level: level})
 	w.must(&fsm.CreateGroup{Name: "g", Count: shards})
 	return w
 }
@@ -72,7 +66,7 @@ func TestAParkedShardWaitsAndALapsedOneDoesNot(t *testing.T) {
 	w.worker("g", "a")
 	w.scheduleFor(200)
 	w.endShard(2, fsm.EndedByLapse, false)
-	require.Empty(t, scheduler.Suspects(w.s.View()))
+	require.Empty(t, allSuspects(w.s.View()))
 	require.Equal(t, []string{"2->g/a"}, shown(w.place(scheduler.Input{})))
 
 	w.endShard(1, "BROKEN", true)
@@ -129,23 +123,4 @@ func TestAGroupThatKeepsLosingWorkersDoesNotPauseOtherBalancing(t *testing.T) {
 		w.must(&fsm.Goodbye{Node: fsm.WorkerName("g", fmt.Sprint(i)), Incarnation: inc})
 	}
 	require.EqualValues(t, 4, w.s.Load(late).Set)
-}
-
-// During an upgrade, the history of a group is still mixed with that of the changefeeds, and lacks the lengths of runs.
-func TestAGroupKeepsItsPoliciesUntilTheLevelIsRaised(t *testing.T) {
-	w := newGroupWorldAt(t, fsm.Level4, 2)
-	w.worker("g", "a")
-	w.worker("g", "b")
-	w.scheduleFor(40_000)
-	row, _ := w.s.Dispatcher(1)
-	owner, _ := w.s.NodeOf(row.Incarnation)
-	w.endShard(1, "BROKEN", false)
-	require.Equal(t, "backing-off", w.explain(1))
-	require.Equal(t, owner.Name, scheduler.Suspects(w.s.View())[0].Node)
-	require.Empty(t, scheduler.SuspectsOf(w.s.View(), 0))
-
-	w.must(&fsm.AnnounceServer{Server: "s1", HighestLevel: fsm.Level5})
-	w.must(&fsm.SetFeatureLevel{Level: fsm.Level5})
-	require.Empty(t, scheduler.Suspects(w.s.View()))
-	require.Equal(t, []string{"1->" + string(owner.Name)}, shown(w.place(scheduler.Input{})))
 }

@@ -24,7 +24,7 @@ type Limits struct {
 	// InFlight is the maximum number of pending starts per node.
 	InFlight int
 	// BackoffMS is the delay after a dispatcher's first failure, in state-machine time. It doubles with each failure, up to
-	// MaxBackoffMS. Shards have shorter delays from level 5 on.
+	// MaxBackoffMS. Shards have shorter delays.
 	BackoffMS, MaxBackoffMS uint64
 
 	// CooldownMS is how long a placement must have been running before it is moved for balance, split or merged; JoinMS how
@@ -51,10 +51,6 @@ type Limits struct {
 	// Two nodes are balanced regardless of percentages if they differ by at most BalanceSlack dispatchers and at most
 	// LoadSlack rows per second. With a zero LoadSlack, rates are ignored and only counts are balanced.
 	BalanceSlack, LoadSlack uint64
-	// LoadPercent and LoadSettleMS have no effect.
-	//
-	// Deprecated: BalancePercent applies to rates too, and a dispatcher keeps its rate across a move.
-	LoadPercent, LoadSettleMS uint64
 	// PackRate is the load, in rows per second, up to which a changefeed that Input.Packed selects stays together on a node of
 	// the default weight. Zero disables packing.
 	PackRate uint64
@@ -90,8 +86,6 @@ func DefaultLimits() Limits {
 		BalancePercent: 10,
 		BalanceSlack:   1,
 		LoadSlack:      100,
-		LoadPercent:    25,
-		LoadSettleMS:   15_000,
 		PackRate:       5_000,
 		SplitAtOnce:    4,
 		MergeSources:   8,

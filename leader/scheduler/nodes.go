@@ -97,7 +97,7 @@ func (r *round) readNode(row *fsm.Node, f *fleet) *node {
 	}
 	if f.isGroup() {
 		n.host = hostOf(row)
-		n.warms = row.WarmUpMS > 0 && r.meta.Level >= fsm.Level6
+		n.warms = row.WarmUpMS > 0
 	}
 	if in.Outlier != nil {
 		n.ejected, n.onTrial = in.Outlier(n.incarnation)

@@ -22,7 +22,7 @@ type past struct {
 	quickFailureMS uint64
 }
 
-// readPast reads the history of one group, from level 5 on. The zero group selects the history of everything else.
+// readPast reads the history of one group. The zero group selects the history of everything else.
 func readPast(view *fsm.View, group *fsm.Changefeed) *past {
 	h := &past{suspects: make(map[suspicion]Suspect), interruptedMS: make(map[fsm.NodeName]uint64), shutdowns: make(shutdowns)}
 	nowMS := view.Meta().TimeMS

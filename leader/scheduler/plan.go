@@ -31,7 +31,7 @@ func Make(in Input) Plan {
 func (p *planner) plan() {
 	p.repair()
 	p.undoResize()
-	if p.shardPolicies {
+	if p.isGroup() {
 		p.isolate()
 	}
 	p.placeAbsent()
@@ -98,9 +98,8 @@ type planner struct {
 	// interrupted is the share of a service's keys that the plan hands over.
 	interrupted float64
 	skipped     int // dispatchers and changefeeds that dispatchersOf has passed over
-	// shardPolicies is the result of hasShardPolicies, and absent the number of absent shards, or 0 until it is first needed.
-	shardPolicies bool
-	absent        uint64
+	// absent is the number of absent shards, or 0 until it is first needed.
+	absent uint64
 	// movesLeft is what remains of Limits.MovesPerMinute, or -1 until it is first needed.
 	movesLeft int
 	// awaitsProbe means that a move is waiting for a shard to prove its worker, so the search for it was not in vain.
@@ -118,7 +117,7 @@ func (r *round) planner(f *fleet) *planner {
 	from := r.in.From.of(f)
 	p := &planner{
 		round: r, fleet: f, from: from, next: from, left: r.in.Limits.Round, slots: r.freeSlots(), movesLeft: -1,
-		past: r.pastOf(f), crashes: crashpolicy.Assess(r.in.View, &f.group), shardPolicies: r.hasShardPolicies(f), spread: newSpread(r.in, f.nodes),
+		past: r.pastOf(f), crashes: crashpolicy.Assess(r.in.View, &f.group), spread: newSpread(r.in, f.nodes),
 		feeds: make(map[fsm.ChangefeedID]*feed), tables: make(map[fsm.TableID]*feed), taken: make(map[fsm.DispatcherID]bool),
 	}
 	for range r.in.View.WarmUpFailures(f.group.ID) {
@@ -221,7 +220,7 @@ func (p *planner) undisturbed(row fsm.Dispatcher) bool {
 	if row.Waits || (p.in.InLongWrite != nil && p.in.InLongWrite(row)) {
 		return false
 	}
-	if p.shardPolicies {
+	if p.isGroup() {
 		return p.crashesOf(row).Strikes < 2 && (row.Failures == 0 || p.nowMS-row.PhaseMS >= provingMS)
 	}
 	return row.Failures == 0 || p.nowMS-row.PhaseMS >= p.meta.Policy.HealthyMS

@@ -126,9 +126,9 @@ func (r *round) freeSlots() int {
 	return max(0, int(r.meta.Policy.MaxOperators)-r.in.View.OperatorCount())
 }
 
-// pastOf returns a fleet's history. Below level 5 the records do not name their group, so all fleets share one history.
+// pastOf returns a fleet's history. Only the records of shards name their group, so all other fleets share one history.
 func (r *round) pastOf(f *fleet) *past {
-	if r.hasShardPolicies(f) {
+	if f.isGroup() {
 		return readPast(r.in.View, &f.group)
 	}
 	if r.sharedPast == nil {
@@ -136,7 +136,3 @@ func (r *round) pastOf(f *fleet) *past {
 	}
 	return r.sharedPast
 }
-
-// hasShardPolicies reports whether the state records what the policies for failing shards need. Otherwise a group's failures are
-// treated like those of a changefeed.
-func (r *round) hasShardPolicies(f *fleet) bool { return f.isGroup() && r.meta.Level >= fsm.Level5 }

@@ -24,13 +24,11 @@ type timedMove struct {
 	atMS uint64
 }
 
-// newRounds returns a cluster at feature level 4, in which changefeeds from PostgreSQL are packed. Its nodes are old enough
+// newRounds returns a cluster in which changefeeds from PostgreSQL are packed. Its nodes are old enough
 // not to count as a cold start.
 func newRounds(t fatal, nodes ...string) *rounds {
 	r := &rounds{world: newWorld(t), rates: map[fsm.DispatcherID]uint64{}}
 	r.triggers = true
-	r.must(&fsm.AnnounceServer{Server: "s1", Address: "s1:1", HighestLevel: fsm.Level4})
-	r.must(&fsm.SetFeatureLevel{Level: fsm.Level4})
 	r.in.Packed = func(f fsm.Changefeed) bool { return strings.HasPrefix(f.Source, "postgres:") }
 	for _, name := range nodes {
 		r.node(name)

@@ -26,7 +26,7 @@ const (
 
 // retryDueMS returns when an absent dispatcher may start again after its failures.
 func (p *planner) retryDueMS(row fsm.Dispatcher) uint64 {
-	if !p.shardPolicies || row.Failures == 0 {
+	if !p.isGroup() || row.Failures == 0 {
 		return row.FailedMS + p.in.Limits.backoff(p.failuresThatCount(row))
 	}
 	if dueMS := row.FailedMS + p.stormDelayMS(row); p.nowMS < dueMS || p.nowMS-row.FailedMS >= maxShardBackoffMS {

@@ -64,7 +64,7 @@ func TestARareErrorRestartsItsShardAtOnceAndBlamesNoWorker(t *testing.T) {
 		n, _ := w.s.NodeOf(row.Incarnation)
 		w.endShard(id, "DEADLOCK", false)
 		require.NotEmpty(t, w.place(scheduler.Input{}).Proposals)
-		require.Empty(t, scheduler.Suspects(w.s.View()))
+		require.Empty(t, allSuspects(w.s.View()))
 		require.InDelta(t, 2, w.s.Load(n.Incarnation).Set, 1)
 	}
 }
@@ -74,7 +74,7 @@ func TestAnOutageEndsWithinSecondsAndLeavesTheGroupBalanced(t *testing.T) {
 	workers := []fsm.Incarnation{w.worker("g", "a"), w.worker("g", "b"), w.worker("g", "c")}
 	w.scheduleFor(40_000)
 	require.Less(t, w.failOn(120_000, workers...), 30*70, "the retries back off")
-	require.Empty(t, scheduler.Suspects(w.s.View()))
+	require.Empty(t, allSuspects(w.s.View()))
 	w.scheduleFor(2_200)
 	total := 0
 	for _, inc := range workers {
@@ -116,7 +116,7 @@ func TestABrokenShardMakesNoWorkerSuspect(t *testing.T) {
 		if row, _ := w.s.Dispatcher(1); row.Phase == fsm.Running {
 			w.endShard(1, "BAD_ROW", false)
 		}
-		require.Empty(t, scheduler.Suspects(w.s.View()))
+		require.Empty(t, allSuspects(w.s.View()))
 	}
 }
 
@@ -128,14 +128,14 @@ func TestASuspectStaysOneUnderANewName(t *testing.T) {
 	require.EqualValues(t, 12, w.s.Load(good).Set)
 	w.must(&fsm.Goodbye{Node: "g/first", Incarnation: broken})
 	successor, unrelated := w.workerOn("y", "second"), w.workerOn("z", "third")
-	suspects := scheduler.Suspects(w.s.View())
+	suspects := allSuspects(w.s.View())
 	require.Len(t, suspects, 1)
 	require.EqualValues(t, "g/second", suspects[0].Node)
 	require.LessOrEqual(t, w.failOn(60_000, successor), 2, "only probes go there")
 	require.EqualValues(t, 6, w.s.Load(unrelated).Set)
 
 	w.scheduleFor(90_000) // it has been repaired
-	require.Empty(t, scheduler.Suspects(w.s.View()))
+	require.Empty(t, allSuspects(w.s.View()))
 	require.EqualValues(t, 4, w.s.Load(successor).Set)
 }
 
@@ -155,7 +155,7 @@ func TestOneLongRunDoesNotDelayTheProbeOfASuspect(t *testing.T) {
 	}
 	w.scheduleFor(9_000)
 	w.failOn(1_000, unlucky)
-	require.Len(t, scheduler.Suspects(w.s.View()), 1)
+	require.Len(t, allSuspects(w.s.View()), 1)
 	w.scheduleFor(62_000)
 	require.NotEmpty(t, w.shardsOn(unlucky))
 }

@@ -5,8 +5,6 @@ import (
 	"maps"
 	"math"
 	"slices"
-
-	"github.com/weir-project/weir/fsm"
 )
 
 const (
@@ -113,11 +111,6 @@ func (b *balancer) mayMove(u *unit, pair pair, from, to *node, needed float64) b
 	pool := b.pool(u.feed)
 	m := pool.member(to)
 	if m == nil || pool.member(from) == nil || !b.worthTrying(u.feed, m) {
-		return false
-	}
-	// Below level 4, a healthy period does not clear the failures of a moved dispatcher. Failed probes would add up until they
-	// fail its changefeed.
-	if m.trust == suspect && b.meta.Level < fsm.Level4 && u.rows[0].Failures > 1 {
 		return false
 	}
 	if !u.divides || m.held > 0 {

@@ -83,7 +83,7 @@ func (p *planner) justInterrupted(n *node) bool {
 // node that is broken for one changefeed gets its turn with the others. A worker serves one group, and its probe costs as much
 // as the shard then runs in vain.
 func (p *planner) probeDueMS(s Suspect) uint64 {
-	if p.shardPolicies {
+	if p.isGroup() {
 		return s.LastMS + max(p.in.Limits.ProbeMS, probeCostFactor*s.ranMS)
 	}
 	return s.LastMS + p.in.Limits.ProbeMS<<min(s.Failures, maxProbeDoublings)

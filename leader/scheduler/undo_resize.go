@@ -8,7 +8,7 @@ import (
 )
 
 // A resize replaces only working shards, so that a broken one cannot take other keys with it. But a shard may be broken because of its
-// count. From level 6 on, a resize back to the count of its predecessors therefore replaces it too, and does not wait for a warm-up.
+// count. A resize back to the count of its predecessors therefore replaces it too, and does not wait for a warm-up.
 
 const (
 	// brokenFailures is the number of failures in a row that are no longer taken for rare errors.
@@ -20,7 +20,7 @@ const (
 // undoResize must run before absent shards are placed, because a failing shard is absent only between its attempts.
 func (p *planner) undoResize() {
 	r := p.group.Resizing
-	if r.Left == 0 || p.group.Status != fsm.ChangefeedRunning || p.meta.Level < fsm.Level6 || len(p.nodes) == 0 || !p.hasReshardRoom() {
+	if r.Left == 0 || p.group.Status != fsm.ChangefeedRunning || len(p.nodes) == 0 || !p.hasReshardRoom() {
 		return
 	}
 	// If the earlier count cannot be loaded either, it is no remedy. A crash does not show that: a broken shard may have caused it.

@@ -7,7 +7,7 @@ import (
 	"github.com/weir-project/weir/leader/policy/warmup"
 )
 
-// A warm-up interrupts nothing, but the handover after it does. From level 6 on, the scheduler decides on both:
+// A warm-up interrupts nothing, but the handover after it does. The scheduler decides on both:
 //
 //  1. After a failed warm-up, its worker and its shard or resize back off; see package warmup.
 //  2. A worker that is being emptied has its shards warmed up together, even on a destination that has yet to pass its probe. Only

@@ -29,6 +29,8 @@ func newWorld(t fatal) *world {
 	w := &world{t: t, s: fsm.New(), term: 1}
 	w.must(&fsm.BeginTerm{Server: "s1"})
 	w.must(&fsm.BeginGeneration{Generation: 7, Cluster: "test", Why: fsm.GenerationBootstrap})
+	w.must(&fsm.AnnounceServer{Server: "s1", HighestLevel: fsm.HighestLevel})
+	w.must(&fsm.SetFeatureLevel{Level: fsm.HighestLevel})
 	w.must(&fsm.Tick{})
 	return w
 }

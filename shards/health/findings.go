@@ -315,7 +315,7 @@ func (e *Evaluator) suspectWorkers() (Finding, bool) {
 	}
 	count, first := 0, ""
 	for _, s := range e.Suspects() {
-		if n, _ := e.View.Node(s.Node); n.Status != fsm.NodeStatusLive || !e.stillBroken(n, &s) {
+		if n, _ := e.View.Node(s.Node); n.Status != fsm.NodeStatusLive || e.meta.TimeMS-s.LastMS >= suspicionMS {
 			continue
 		}
 		count++
@@ -327,13 +327,4 @@ func (e *Evaluator) suspectWorkers() (Finding, bool) {
 	f.Summary = fmt.Sprintf("Group %s cannot use %d of its %d workers.", e.group.Name, count, len(e.workers))
 	f.Detail = fmt.Sprintf("workers on which shards fail far more than on the others: %d; the first is %s", count, first)
 	return f, count > 0 && count < len(e.workers)
-}
-
-// stillBroken reports whether a suspect deserves a concern. Below level 5 the scheduler also avoids a worker that had one failure
-// and still owns other shards, but a single error says little about the worker.
-func (e *Evaluator) stillBroken(n fsm.Node, s *Suspect) bool {
-	if e.meta.Level >= fsm.Level5 {
-		return e.meta.TimeMS-s.LastMS < suspicionMS
-	}
-	return s.Failures > 1 || e.View.Load(n.Incarnation).Placements == 0
 }

@@ -36,7 +36,7 @@ func (e *Evaluator) waitingResize() (Finding, bool) {
 		if !e.Working(row) || row.Failures > 1 {
 			f.Shard, f.Cause = shard.Name, "Shard "+shard.Name+" does not work reliably, and only working shards are split or merged."
 			f.NextStep = "Fix that shard, or pause the group and repeat the resize."
-			if earlier := shard.Descent.Predecessors.Of(e.group.KeysOf(&shard)); len(earlier) > 0 && e.meta.Level >= fsm.Level6 {
+			if earlier := shard.Descent.Predecessors.Of(e.group.KeysOf(&shard)); len(earlier) > 0 {
 				f.NextStep += fmt.Sprintf(" A resize back to %d shards also replaces it.", earlier[0].Count)
 			}
 			f.Command = "weir group explain " + fsm.GroupArguments(e.group.Name, shard.Name)

@@ -171,7 +171,7 @@ func (e *Evaluator) countRestarted(c *census, t fsm.Table, row fsm.Dispatcher) {
 	case row.Phase == fsm.Stopping:
 	case row.Failures > 1 && isFailing(e.View, row):
 		c.restarting.add(t, row, failingSince(e.View, row))
-	case row.Failures > 1 || e.meta.Level < fsm.Level5 || e.meta.TimeMS-row.FailedMS >= timeoutMS:
+	case row.Failures > 1 || e.meta.TimeMS-row.FailedMS >= timeoutMS:
 	case row.Failures == 1 || e.mayFailAgain(row):
 		c.failedOnce.add(t, row, row.FailedMS)
 	}
@@ -224,8 +224,8 @@ func isFailing(view *fsm.View, row fsm.Dispatcher) bool {
 		return lastRun(view, row).EndedMS == row.FailedMS
 	case row.Failures == 1:
 		return ranMS < probationMS
-	case m.Level < fsm.Level5 || ranMS >= m.Policy.HealthyMS: // without recorded runs, any attempt may have been a long one
-		return ranMS < m.Policy.HealthyMS
+	case ranMS >= m.Policy.HealthyMS:
+		return false
 	default:
 		last := lastRun(view, row)
 		return last.Failed() && ranMS < max(recoveryMS, 2*last.RanMS)
@@ -239,8 +239,8 @@ func lastRun(view *fsm.View, row fsm.Dispatcher) (last fsm.PlacementRecord) {
 	return last
 }
 
-// failures returns the retained records of a shard's current run of failures, oldest first. Only below level 5, whose records name
-// no group, can the loss of a worker be among them.
+// failures returns the retained records of a shard's current run of failures, oldest first. The loss of a worker is among them only if
+// an old release has stored its record, which then names no group.
 func failures(view *fsm.View, row fsm.Dispatcher) (records []fsm.PlacementRecord) {
 	for r := range view.History(row.ID) {
 		if r.EndedMS <= row.FailedMS && (r.Failed() || (r.Lost() && r.Group == 0)) {

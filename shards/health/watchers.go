@@ -35,10 +35,7 @@ func (e *Evaluator) noteLag(c *census, t fsm.Table, row fsm.Dispatcher, p *sessi
 	if c.lag != nil && p.ShardLagMS <= c.lag.LagMS {
 		return
 	}
-	c.lag = &Lag{Shard: t.Name, LagMS: p.ShardLagMS}
-	if w.Watchers != nil {
-		c.lag.LimitMS = w.Watchers.LagLimitMS
-	}
+	c.lag = &Lag{Shard: t.Name, LagMS: p.ShardLagMS, LimitMS: w.Watchers.LagLimitMS}
 }
 
 // groupLag returns the highest lag, and whether some shard's lag is awaited, as after a move. That shard may be the one that lags, so
@@ -73,36 +70,33 @@ func (e *Evaluator) watchers() (watchedBy []string, unwatched string) {
 		own := w.watchedBy()
 		watchedBy = slices.DeleteFunc(watchedBy, func(name string) bool { return !slices.Contains(own, name) })
 	}
-	switch {
-	case slices.ContainsFunc(owners, (*worker).missesIdleHandlers):
+	if slices.ContainsFunc(owners, (*worker).missesIdleHandlers) {
 		unwatched = "Nothing would notice a handler that runs without doing its work; set a lag, or a health check in weir run."
-	case slices.ContainsFunc(owners, func(w *worker) bool { return w.Watchers == nil && !w.HasTraffic }):
-		unwatched = "Some workers do not say whether they would notice a handler that does no work; upgrade their library."
 	}
 	return watchedBy, unwatched
 }
 
 func (w *worker) watchedBy() []string {
 	names := []string{byLease}
-	if w.Watchers != nil && w.Watchers.Transactions {
+	if w.Watchers.Transactions {
 		names = append(names, byTransactions)
 	}
 	if w.HasTraffic {
 		names = append(names, byRequests)
 	}
-	if w.Watchers != nil && w.Watchers.ProgressDeadlineMS > 0 {
+	if w.Watchers.ProgressDeadlineMS > 0 {
 		names = append(names, byDeadline)
 	}
-	if w.Watchers != nil && w.Watchers.LagLimitMS > 0 {
+	if w.Watchers.LagLimitMS > 0 {
 		names = append(names, byLag)
 	}
 	return names
 }
 
-// missesIdleHandlers reports whether the worker is known to have nothing that notices a handler without work. Transactions show only
+// missesIdleHandlers reports whether the worker has declared nothing that notices a handler without work. Transactions show only
 // errors, and their commits count as progress, even empty ones, so beside them a deadline shows only a hang.
 func (w *worker) missesIdleHandlers() bool {
-	if w.Watchers == nil || w.HasTraffic || w.Watchers.LagLimitMS > 0 {
+	if w.HasTraffic || w.Watchers.LagLimitMS > 0 {
 		return false
 	}
 	return w.Watchers.ProgressDeadlineMS == 0 || w.Watchers.Transactions

@@ -11,6 +11,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/changefeed/taskreason"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/capability"
 	"github.com/weir-project/weir/internal/rpc/nodewire"
 )
 
@@ -31,7 +32,7 @@ type Agent struct {
 func (a *Agent) Serve(ctx context.Context) {
 	for ctx.Err() == nil {
 		req := &weirv1.PollTasksRequest{
-			Node: string(a.Node.Node), Incarnation: uint64(a.Node.Incarnation), InspectsSources: true, ChecksAccess: true,
+			Node: string(a.Node.Node), Incarnation: uint64(a.Node.Incarnation), Capabilities: capability.OfAgent(),
 		}
 		for id := range a.running.Range {
 			req.Running = append(req.Running, id.(string))

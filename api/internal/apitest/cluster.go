@@ -55,6 +55,12 @@ type Option func(*server.Config)
 // New starts servers s1, s2, ... on a bootstrapped log, with s1 as the leader. They stop when the test ends.
 func New(tb testing.TB, servers int, options ...Option) *Cluster {
 	tb.Helper()
+	return NewAt(tb, fsm.HighestLevel, servers, options...)
+}
+
+// NewAt is [New] for a cluster at a feature level, which is also the highest that its servers have announced.
+func NewAt(tb testing.TB, level uint32, servers int, options ...Option) *Cluster {
+	tb.Helper()
 	c := &Cluster{
 		tb: tb, Log: &Log{Log: memlog.New(clock.NewBubble())},
 		servers: map[string]*Server{}, down: map[string]bool{}, mute: map[string]bool{},
@@ -63,7 +69,7 @@ func New(tb testing.TB, servers int, options ...Option) *Cluster {
 	for i := range servers {
 		ids = append(ids, fsm.ServerID(fmt.Sprintf("s%d", i+1)))
 	}
-	c.Log.begin(tb, ids)
+	c.Log.begin(tb, ids, level)
 	for _, id := range ids {
 		c.start(id, ids, options)
 	}

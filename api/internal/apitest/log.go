@@ -16,14 +16,15 @@ type Log struct {
 	ids []fsm.ServerID
 }
 
-func (l *Log) begin(tb testing.TB, ids []fsm.ServerID) {
+func (l *Log) begin(tb testing.TB, ids []fsm.ServerID, level uint32) {
 	tb.Helper()
 	l.ids = ids
 	l.BeginTerm(ids[0])
 	l.MustApply(tb, &fsm.BeginGeneration{Generation: 7, Cluster: ClusterID, Why: fsm.GenerationBootstrap})
 	for _, id := range ids {
-		l.MustApply(tb, &fsm.AnnounceServer{Server: id, Address: Address(id), HighestLevel: 1})
+		l.MustApply(tb, &fsm.AnnounceServer{Server: id, Address: Address(id), HighestLevel: level})
 	}
+	l.MustApply(tb, &fsm.SetFeatureLevel{Level: level})
 }
 
 // MustApply applies a command that must be accepted.

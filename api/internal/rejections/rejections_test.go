@@ -50,8 +50,8 @@ func TestAnExistingGroupKeepsItsCounters(t *testing.T) {
 	for i, command := range []fsm.Command{
 		&fsm.BeginTerm{Server: "s1"},
 		&fsm.BeginGeneration{Generation: 1, Cluster: "c", Why: fsm.GenerationBootstrap},
-		&fsm.AnnounceServer{Server: "s1", Address: "s1:7300", HighestLevel: fsm.Level4},
-		&fsm.SetFeatureLevel{Level: fsm.Level4},
+		&fsm.AnnounceServer{Server: "s1", Address: "s1:7300", HighestLevel: fsm.HighestLevel},
+		&fsm.SetFeatureLevel{Level: fsm.HighestLevel},
 		&fsm.CreateGroup{Name: "jobs", Count: 1},
 	} {
 		verdict := state.Apply(fsm.Entry{Index: uint64(i + 1), Term: 1, Proposals: []fsm.Proposal{{Term: 1, Command: command}}})[0]

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/agent/tasks/reconcile"
@@ -39,6 +37,9 @@ func runCatalogTask(ctx context.Context, task *weirv1.Task, confirm postgres.Con
 
 // withDatabases calls use with read access to the catalogs of the task's source and sink.
 func withDatabases(ctx context.Context, task *weirv1.Task, use func(reconcile.Databases) error) error {
+	if !task.GetReconciliation().GetVerifies() { // such a leader would not act on the result as it must
+		return reject(taskreason.SourceError, "the leader runs a release that is too old for this agent").Next("upgrade every server")
+	}
 	databases := reconcile.Databases{Source: func(ctx context.Context, q *catalog.Query) (*catalog.Source, error) {
 		source, err := postgres.ReadCatalog(ctx, task.GetSource(), q)
 		return source, verify.AtSource(err)
@@ -117,13 +118,6 @@ func repairTables(ctx context.Context, task *weirv1.Task, confirm postgres.Confi
 // findMissedTables returns the tables that would have joined a changefeed if it had read all of the source's WAL. Its warnings name
 // the other tables that are within the changefeed's scope and are not replicated.
 func findMissedTables(ctx context.Context, task *weirv1.Task) (*weirv1.TaskResult, error) {
-	if task.GetReconciliation() == nil { // the leader is of release 0.3.0
-		task = proto.CloneOf(task)
-		task.Reconciliation = &weirv1.Reconciliation{Patterns: task.GetPreflight().GetPatterns()}
-		for _, t := range task.GetJoined() {
-			task.Reconciliation.Known = append(task.Reconciliation.Known, &weirv1.KnownTable{Table: t.GetTable(), Start: t.GetStart()})
-		}
-	}
 	followed, err := renamedUnbound(ctx, task)
 	if err != nil {
 		return nil, err
@@ -145,8 +139,8 @@ func findMissedTables(ctx context.Context, task *weirv1.Task) (*weirv1.TaskResul
 	return result, nil
 }
 
-// renamedUnbound returns the new names of the tables that were renamed in lost WAL, and whose oids the cluster does not know, as below
-// feature level 5. A changefeed that reads a rename drops the old name, so it has missed any that is later than the table's start.
+// renamedUnbound returns the new names of the tables that were renamed in lost WAL, and whose oids the cluster does not know.
+// A changefeed that reads a rename drops the old name, so it has missed any that is later than the table's start.
 func renamedUnbound(ctx context.Context, task *weirv1.Task) (map[fsm.TableRef]bool, error) {
 	request, starts := task.GetReconciliation(), map[fsm.TableRef]fsm.Position{}
 	for _, t := range request.GetKnown() {

@@ -30,7 +30,7 @@ const (
 	maxInspections = 1024
 	// registrationPoll is how often the worker checks whether its node has registered.
 	registrationPoll = 50 * time.Millisecond
-	// pollBackoff follows a failed poll. Servers of release 0.1.0 fail every poll.
+	// pollBackoff follows a failed poll.
 	pollBackoff = 500 * time.Millisecond
 	// stopGrace is how long canceled tasks are waited for. Opening a file cannot be interrupted.
 	stopGrace = time.Second
@@ -68,8 +68,7 @@ func (w *Worker) Serve(ctx context.Context) {
 			continue
 		}
 		resp, err := w.Leader.PollTasks(ctx, &weirv1.PollTasksRequest{
-			Node: string(name), Incarnation: uint64(inc), Running: w.ids(), InspectsSources: true, ChecksAccess: true,
-			Capabilities: capability.OfAgent(),
+			Node: string(name), Incarnation: uint64(inc), Running: w.ids(), Capabilities: capability.OfAgent(),
 		})
 		if err != nil {
 			w.Logger.Trace("polling for tasks failed", "error", err)

@@ -56,8 +56,6 @@ func TestLagAboveTheThresholdIsAConcern(t *testing.T) {
 	delete(f.progress, 1)
 	require.EqualValues(t, 200_000, f.expect(Degraded, ReasonLagging).LagMS, "a move is no proof of having caught up")
 
-	f.apply(&fsm.AnnounceServer{Server: "s1", HighestLevel: fsm.Level4})
-	f.apply(&fsm.SetFeatureLevel{Level: fsm.Level4})
 	f.apply(&fsm.SetLagThreshold{Name: "f", ThresholdMS: 600_000})
 	require.Empty(t, f.expect(OK, "").Concerns)
 }

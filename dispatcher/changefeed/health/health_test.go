@@ -27,6 +27,8 @@ func newFixture(t *testing.T, start fsm.Position) *fixture {
 	f := &fixture{t: t, state: fsm.New(), reachable: true}
 	f.apply(&fsm.BeginTerm{Server: "s1"})
 	f.apply(&fsm.BeginGeneration{Generation: 7, Cluster: "test", Why: fsm.GenerationBootstrap})
+	f.apply(&fsm.AnnounceServer{Server: "s1", HighestLevel: fsm.HighestLevel})
+	f.apply(&fsm.SetFeatureLevel{Level: fsm.HighestLevel})
 	f.wait(2)
 	f.inc = f.apply(&fsm.RegisterNode{Node: "n1", LeaseMS: 2000, ClockClass: fsm.ClockBootRaw, Protocol: 1}).Facts.Incarnation
 	f.apply(&fsm.CreateChangefeed{

@@ -10,8 +10,6 @@ import (
 
 func TestACrashLoopIsNamedUntilTheDispatcherSurvives(t *testing.T) {
 	f := newFixture(t, fsm.At(1))
-	f.apply(&fsm.AnnounceServer{Server: "s1", HighestLevel: fsm.Level4})
-	f.apply(&fsm.SetFeatureLevel{Level: fsm.Level4})
 	crash := func() {
 		f.wait(2)
 		n, _ := f.state.Node("n1")

@@ -10,8 +10,6 @@ import (
 
 func TestAPinOrALabelThatKeepsADispatcherAbsentIsNamed(t *testing.T) {
 	f := newFixture(t, fsm.At(1))
-	f.apply(&fsm.AnnounceServer{Server: "s1", HighestLevel: fsm.Level4})
-	f.apply(&fsm.SetFeatureLevel{Level: fsm.Level4})
 	f.apply(&fsm.PinDispatcher{Dispatcher: 1, Node: "n1"})
 	f.apply(&fsm.SetPlacement{Changefeed: "f", Rules: fsm.PlacementRules{Require: "zone=a"}})
 	f.expect(OK, "") // the dispatchers keep running

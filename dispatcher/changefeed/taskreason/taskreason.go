@@ -6,8 +6,6 @@ package taskreason
 const (
 	// NoAgent means that no live agent runs tasks.
 	NoAgent = "NO_CAPABLE_NODE"
-	// NodeOutdated means that some agents have been upgraded, and the task needs all of them to be.
-	NodeOutdated = "NODE_OUTDATED"
 	// SourceError is a failure that the request did not cause, such as a refused connection.
 	SourceError = "SOURCE_ERROR"
 	// InvalidSource means that the source URI is malformed, or that its file or database does not exist.

@@ -80,8 +80,8 @@ func (m *Manager) retryCleanUp(ctx context.Context, name string) {
 	}
 }
 
-// leaveSlotToWorkers completes a removal without dropping the slot, if no node runs tasks. Embedded workers and agents of
-// release 0.1.0 run none, and their clients drop slots themselves. The removal would otherwise never end.
+// leaveSlotToWorkers completes a removal without dropping the slot, if no node runs tasks. Embedded workers
+// run none, and their clients drop slots themselves. The removal would otherwise never end.
 func (m *Manager) leaveSlotToWorkers(ctx context.Context, name string) {
 	view, err := m.host.LeaderView()
 	if err != nil {

@@ -10,13 +10,12 @@ import (
 	"github.com/weir-project/weir/internal/rpc/commands"
 )
 
-// immediateVerdict returns the verdict of a request that needs no work: its cached one, or a rejection of its id, its
-// timestamp or the feature level. It finds those with the dry run of a command that changes nothing.
+// immediateVerdict returns the verdict of a request that needs no work: its cached one, or a rejection of its id or its
+// timestamp. It finds those with the dry run of a command that changes nothing.
 func (m *Manager) immediateVerdict(view *fsm.View, req commands.Request) (fsm.Verdict, bool) {
 	v := m.host.DryRun(view, m.host.DerivedProposal(req, &fsm.RecordVerdict{Reason: fsm.Accepted}))
 	if v.Reason == fsm.RequestTooOld && req.GetHeader().GetRequestTimeMs() == 0 {
-		// The timestamp is this server's, and ProposeAll will wait for a valid one. Only the level remains to be checked.
-		v = view.RequireLevel(fsm.Level3)
+		return fsm.Verdict{}, false // the timestamp is this server's, and ProposeAll will wait for a valid one
 	}
 	v.Index = min(v.Index, view.Meta().Index)
 	return v, v.Replayed || !v.OK()

@@ -25,17 +25,6 @@ func (m *Manager) findMissedTables(ctx context.Context, view *fsm.View, feed fsm
 	if feed.Catalog.Origin == "" { // nothing says that the ids are from this database
 		task.Reconciliation.StoresIds = false
 	}
-	// Agents of release 0.3.0 read the patterns and the tables from these fields.
-	task.Preflight = &weirv1.Preflight{Patterns: nodewire.FromScope(feed.Scope)}
-	for t := range view.Tables(feed.ID) {
-		if t.Trigger || t.Dropping {
-			continue
-		}
-		start := t.Start.Max(feed.Start) // a table that joined below feature level 4 has no start of its own
-		task.Joined = append(task.Joined, &weirv1.JoinedTable{
-			Table: &weirv1.TableRef{Schema: t.Schema, Name: t.Name}, Start: nodewire.FromPosition(start),
-		})
-	}
 	return m.tasks.Run(ctx, task)
 }
 
@@ -52,15 +41,12 @@ func (m *Manager) resumeWithTables(
 	requester := &weirv1.RequestHeader{By: req.GetHeader().GetBy()} // without an id, because an addition is not the request's verdict
 	feed, _ := view.Changefeed(name)
 	// The source may have been restored from a dump, which gives each table another id. No dispatcher may start with the old ones.
-	var scope fsm.Scope
-	if level, origin := view.RequireLevel(fsm.Level5), missed.GetReconciliation().GetOrigin(); level.OK() {
-		scope = feed.Scope // the user has not named the tables
-		if origin == "" || origin != feed.Catalog.Origin {
-			if _, err := m.host.Propose(ctx, requester, &fsm.ReconcileTables{ID: feed.ID, Run: feed.Run, Origin: origin, Forget: true}); err != nil {
-				return fsm.Verdict{}, err
-			}
+	if origin := missed.GetReconciliation().GetOrigin(); origin == "" || origin != feed.Catalog.Origin {
+		if _, err := m.host.Propose(ctx, requester, &fsm.ReconcileTables{ID: feed.ID, Run: feed.Run, Origin: origin, Forget: true}); err != nil {
+			return fsm.Verdict{}, err
 		}
 	}
+	scope := feed.Scope // the user has not named the tables
 	var free, blocked []fsm.TableSpec
 	for _, t := range nodewire.ToTableSpecs(missed.GetTables()) {
 		v := m.host.DryRun(view, m.host.Proposal(nil, "", &fsm.AddTables{Changefeed: name, Scope: scope, Tables: []fsm.TableSpec{t}}))

@@ -93,9 +93,7 @@ func (m *Manager) preflightOf(view *fsm.View, name string) *weirv1.Preflight {
 	}
 	facts := &weirv1.Preflight{Agents: m.countAgents(view), Dispatchers: countDispatchers(view, feed), Others: otherChangefeeds(view, name)}
 	facts.Packs, facts.PackedAgents = !view.Meta().Policy.Scheduling.SpreadChangefeeds, packedAgents(view, feed)
-	if view.RequireLevel(fsm.Level4).OK() {
-		facts.Patterns = cmp.Or(nodewire.FromScope(feed.Scope), &weirv1.TablePatterns{})
-	}
+	facts.Patterns = cmp.Or(nodewire.FromScope(feed.Scope), &weirv1.TablePatterns{})
 	return facts
 }
 

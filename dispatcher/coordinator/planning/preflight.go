@@ -18,7 +18,7 @@ func (t *Target) preflightFor(purpose weirv1.PreflightPurpose) *weirv1.Preflight
 	return p
 }
 
-// endsTask checks a changefeed's source and sink, but not its tables. Agents of release 0.2.0 check only the source's URI.
+// endsTask checks a changefeed's source and sink, but not its tables.
 func endsTask(target Target, purpose weirv1.PreflightPurpose) *weirv1.Task {
 	task := &weirv1.Task{Kind: weirv1.TaskKind_TASK_KIND_CHECK_SOURCE, Source: target.Source}
 	if fsm.HasSlot(target.Source) && feeduri.BuiltInSink(target.Sink) {

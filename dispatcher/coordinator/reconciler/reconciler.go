@@ -27,7 +27,6 @@ import (
 	"github.com/weir-project/weir/dispatcher/changefeed/inspection"
 	"github.com/weir-project/weir/dispatcher/coordinator/taskboard"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/base/capability"
 	"github.com/weir-project/weir/internal/rpc/apierror"
 	"github.com/weir-project/weir/internal/rpc/host"
 )
@@ -139,7 +138,7 @@ func (r *Reconciler) watch(ctx context.Context, id fsm.ChangefeedID, state *feed
 	for {
 		outcome, err := r.Round(ctx, id)
 		_, failed := errors.AsType[*apierror.TaskError](err)
-		soon := (err != nil && !failed) || !r.tasks.AnyCan(capability.Reconcile)
+		soon := (err != nil && !failed) || !r.tasks.HasAgent()
 		worthwhile := func(feed fsm.Changefeed) bool {
 			r.startVerifying(verifying, &state.doubts) // any round may have found a doubt, not only these
 			return soon || outcome.isOutdated(feed) || state.doubts.hasNews()
@@ -170,7 +169,7 @@ func (r *Reconciler) pause(ctx context.Context, id fsm.ChangefeedID, worthwhile 
 // Round compares a changefeed's three lists now. If the changefeed is running, it also repairs the differences that have outlasted
 // the watermark. The outcome is empty if no agent can compare them.
 func (r *Reconciler) Round(ctx context.Context, id fsm.ChangefeedID) (Outcome, error) {
-	if r.observer == nil || !r.tasks.AnyCan(capability.Reconcile) {
+	if r.observer == nil || !r.tasks.HasAgent() {
 		return Outcome{}, nil
 	}
 	r.mu.Lock()

@@ -11,7 +11,6 @@ import (
 	"github.com/weir-project/weir/dispatcher/changefeed/inspection"
 	"github.com/weir-project/weir/dispatcher/coordinator/taskboard"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/base/capability"
 	"github.com/weir-project/weir/internal/rpc/apierror"
 	"github.com/weir-project/weir/internal/rpc/nodewire"
 )
@@ -64,21 +63,11 @@ func (r *round) run(ctx context.Context) error {
 
 // runTask runs a task on an agent that may run the changefeed, because another host may have an outdated file at a sink's path.
 func (r *round) runTask(ctx context.Context, task *weirv1.Task) (*weirv1.TaskResult, error) {
-	var excluded, earlier []fsm.Incarnation
-	anyIdentifies := false
+	var excluded []fsm.Incarnation
 	for n := range r.view.Nodes() {
-		switch {
-		case n.Group != "":
-		case writesFile(r.feed) && !r.host.MayRun(r.view, n, r.feed):
+		if n.Group == "" && writesFile(r.feed) && !r.host.MayRun(r.view, n, r.feed) {
 			excluded = append(excluded, n.Incarnation)
-		case r.tasks.Can(n, capability.IdentifyReplicas):
-			anyIdentifies = true
-		default:
-			earlier = append(earlier, n.Incarnation)
 		}
-	}
-	if anyIdentifies { // an agent of an earlier release would find no replica in doubt
-		excluded = append(excluded, earlier...)
 	}
 	return r.tasks.RunIf(ctx, task, func(view *fsm.View) bool {
 		now, _ := view.ChangefeedByID(r.feed.ID)
@@ -188,7 +177,7 @@ func (r *round) correctTables(ctx context.Context, due []*suspect) (bool, error)
 		}
 	}
 	known := r.feed.Catalog
-	if !storesIDs(r.view) || (len(due) == 0 && known.Origin != "" && (known.Surveyed || unsurveyed > 0)) {
+	if len(due) == 0 && known.Origin != "" && (known.Surveyed || unsurveyed > 0) {
 		return true, nil
 	}
 	for first := 0; first == 0 || first < len(due); first += itemsPerCommand {
@@ -269,7 +258,7 @@ func (r *round) storeStamps(ctx context.Context, repairedAt fsm.Position) error 
 	}
 	findings, cursor := inspection.SplitCursor(r.feed.Catalog.Cursor)
 	changed := len(stamps) > 0 || r.result.GetCursor() != cursor || repairedAt != fsm.Position{}
-	for first := 0; changed && storesIDs(r.view) && (first == 0 || first < len(stamps)); first += itemsPerCommand {
+	for first := 0; changed && (first == 0 || first < len(stamps)); first += itemsPerCommand {
 		command := &fsm.RecordStamps{ID: r.feed.ID, Run: r.feed.Run, Cursor: r.feed.Catalog.Cursor, RepairedAt: repairedAt}
 		command.Stamps = stamps[first:min(first+itemsPerCommand, len(stamps))]
 		if first+itemsPerCommand >= len(stamps) {
@@ -295,7 +284,7 @@ func (r *round) storeFindings(ctx context.Context, findings []inspection.Finding
 	feed, _ := view.ChangefeedByID(r.feed.ID)
 	_, rest := inspection.SplitCursor(feed.Catalog.Cursor)
 	cursor := inspection.JoinCursor(findings, rest)
-	if cursor == feed.Catalog.Cursor || !storesIDs(view) {
+	if cursor == feed.Catalog.Cursor {
 		return nil
 	}
 	return r.propose(ctx, &fsm.RecordStamps{ID: r.feed.ID, Run: r.feed.Run, Cursor: cursor})

@@ -8,12 +8,6 @@ import (
 	"github.com/weir-project/weir/internal/rpc/nodewire"
 )
 
-// storesIDs reports whether the cluster's feature level has identities, outsiders and stamps.
-func storesIDs(view *fsm.View) bool {
-	level := view.RequireLevel(fsm.Level5)
-	return level.OK()
-}
-
 func writesFile(feed fsm.Changefeed) bool { return session.SchemeOf(feed.Sink) == "sqlite" }
 
 // Task returns a task that has everything that a changefeed knows about its tables.
@@ -21,20 +15,16 @@ func Task(view *fsm.View, feed fsm.Changefeed, kind weirv1.TaskKind) *weirv1.Tas
 	known := feed.Catalog
 	request := &weirv1.Reconciliation{
 		Patterns: nodewire.FromScope(feed.Scope), Watermark: nodewire.FromPosition(feed.Watermark), Running: feed.Status == fsm.ChangefeedRunning,
-		StoresIds: storesIDs(view), Origin: known.Origin, Surveyed: known.Surveyed, Cursor: known.Cursor, Verifies: true,
+		StoresIds: true, Origin: known.Origin, Surveyed: known.Surveyed, Cursor: known.Cursor, Verifies: true,
 	}
 	for t := range view.Tables(feed.ID) {
 		if t.Trigger || t.Dropping {
 			continue
 		}
-		table := &weirv1.KnownTable{
+		request.Known = append(request.Known, &weirv1.KnownTable{
 			Id: int64(t.ID), Table: &weirv1.TableRef{Schema: t.Schema, Name: t.Name}, SourceId: uint32(t.Identity.ID),
-			Start: nodewire.FromPosition(t.Start),
-		}
-		if request.GetStoresIds() {
-			table.Stamp = encodeStamp(t.Identity.Stamp)
-		}
-		request.Known = append(request.Known, table)
+			Start: nodewire.FromPosition(t.Start), Stamp: encodeStamp(t.Identity.Stamp),
+		})
 	}
 	for _, o := range known.Outsiders.All() {
 		request.Outsiders = append(request.Outsiders, &weirv1.Outsider{

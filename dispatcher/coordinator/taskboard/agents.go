@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
@@ -20,6 +21,9 @@ func (b *Board) Poll(ctx context.Context, req *weirv1.PollTasksRequest) (*weirv1
 	name, inc := fsm.NodeName(req.GetNode()), fsm.Incarnation(req.GetIncarnation())
 	if n, _ := view.NodeOf(inc); n.Name != name || !isLive(view, inc) {
 		return nil, apierror.RejectedAt(fsm.NodeExpired, fsm.Facts{Node: name, Incarnation: inc}, view.Meta().Index)
+	}
+	if err := b.admit(name, req); err != nil {
+		return nil, err
 	}
 	timer := b.host.Timers.NewTimer(PollHold)
 	defer timer.Stop()
@@ -39,15 +43,34 @@ func (b *Board) Poll(ctx context.Context, req *weirv1.PollTasksRequest) (*weirv1
 	}
 }
 
+// admit records that an incarnation runs tasks. It rejects an agent that lacks a capability, because any agent may get any task.
+func (b *Board) admit(name fsm.NodeName, req *weirv1.PollTasksRequest) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	inc := fsm.Incarnation(req.GetIncarnation())
+	polls, known := b.polls[inc]
+	if polls {
+		return nil
+	}
+	b.declare(inc, "", req.GetCapabilities())
+	missing := capability.Missing(b.declared[inc].Capabilities)
+	b.polls[inc] = len(missing) == 0
+	if len(missing) == 0 {
+		return nil
+	}
+	err := apierror.Errorf(apierror.Error{Kind: apierror.NodeTooOld}, "node %s is too old to run tasks for this server", name).
+		Because("it lacks the capabilities %s", strings.Join(missing, ", ")).Next("upgrade it")
+	if !known { // the agent itself hides a failed poll
+		b.host.Logger.Warn("rejected an agent", "error", err)
+	}
+	return err
+}
+
 // poll compares the tasks that an agent runs with those that it should run. The channel is closed when the latter change.
 func (b *Board) poll(req *weirv1.PollTasksRequest) (*weirv1.PollTasksResponse, <-chan struct{}) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	inc, resp := fsm.Incarnation(req.GetIncarnation()), &weirv1.PollTasksResponse{}
-	if !b.polls[inc] {
-		b.polls[inc] = true
-		b.declare(inc, "", capabilitiesOf(req))
-	}
 	for id, a := range b.attempts {
 		if a.node.Incarnation == inc && !slices.Contains(req.GetRunning(), id) {
 			resp.Start = append(resp.Start, a.task)
@@ -91,11 +114,11 @@ func (b *Board) HasPolled(inc fsm.Incarnation) bool {
 	return b.polls[inc]
 }
 
-// ChecksAccess reports whether an incarnation performs [Board.CheckAccess]. known is false until it has polled.
-func (b *Board) ChecksAccess(inc fsm.Incarnation) (checks, known bool) {
+// HasAgent reports whether any incarnation has shown that.
+func (b *Board) HasAgent() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.can(inc, capability.CheckAccess), b.polls[inc]
+	return slices.Contains(slices.Collect(maps.Values(b.polls)), true)
 }
 
 const manyNodes = 200

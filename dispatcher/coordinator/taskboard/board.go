@@ -26,7 +26,7 @@ import (
 const (
 	// PollHold is how long PollTasks waits for work.
 	PollHold = time.Second
-	// firstPollWait is how long a node gets to show that it runs tasks. Embedded workers and agents of release 0.1.0 never do.
+	// firstPollWait is how long a node gets to show that it runs tasks. Embedded workers never do.
 	firstPollWait = 3 * time.Second
 	// taskTimeout bounds one attempt. Planning reads a whole change log, and slot creation waits for open transactions.
 	taskTimeout = 5 * time.Minute

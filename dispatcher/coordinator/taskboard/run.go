@@ -12,7 +12,6 @@ import (
 	"github.com/weir-project/weir/dispatcher/changefeed/taskreason"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
-	"github.com/weir-project/weir/internal/base/capability"
 	"github.com/weir-project/weir/internal/base/shellword"
 	"github.com/weir-project/weir/internal/rpc/apierror"
 	"github.com/weir-project/weir/internal/rpc/host"
@@ -33,7 +32,7 @@ func (b *Board) RunIf(ctx context.Context, task *weirv1.Task, allowed Preconditi
 	}
 	last := &apierror.TaskError{Failure: &weirv1.TaskFailure{Reason: taskreason.NoAgent}}
 	for !last.Failure.GetFinal() {
-		node, err := b.nextAgent(ctx, task.GetKind(), tried)
+		node, err := b.nextAgent(ctx, tried)
 		if err != nil {
 			return nil, err
 		}
@@ -57,14 +56,14 @@ func (b *Board) RunIf(ctx context.Context, task *weirv1.Task, allowed Preconditi
 }
 
 // nextAgent returns the zero Node if no agent is left.
-func (b *Board) nextAgent(ctx context.Context, kind weirv1.TaskKind, tried map[fsm.Incarnation]bool) (fsm.Node, error) {
+func (b *Board) nextAgent(ctx context.Context, tried map[fsm.Incarnation]bool) (fsm.Node, error) {
 	for waited := time.Duration(0); ; waited += host.PollPeriod {
 		view, err := b.host.LeaderView()
 		if err != nil {
 			return fsm.Node{}, err
 		}
-		if node, pending := b.pick(view, kind, tried, waited >= firstPollWait); !pending {
-			return node, b.checkEqualAgents(view, kind)
+		if node, pending := b.pick(view, tried, waited >= firstPollWait); !pending {
+			return node, nil
 		}
 		if err := b.host.Sleep(ctx, host.PollPeriod); err != nil {
 			return fsm.Node{}, err
@@ -73,8 +72,8 @@ func (b *Board) nextAgent(ctx context.Context, kind weirv1.TaskKind, tried map[f
 }
 
 // pick returns the least busy agent that has not been tried. If there is none, pending says that a node has yet to poll for
-// the first time, and may be worth waiting for. A task that needs equal agents always waits. With stopWaiting, such nodes count as running no tasks from now on.
-func (b *Board) pick(view *fsm.View, kind weirv1.TaskKind, tried map[fsm.Incarnation]bool, stopWaiting bool) (best fsm.Node, pending bool) {
+// the first time, and may be worth waiting for. With stopWaiting, such nodes count as running no tasks from now on.
+func (b *Board) pick(view *fsm.View, tried map[fsm.Incarnation]bool, stopWaiting bool) (best fsm.Node, pending bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	load := map[fsm.Incarnation]int{}
@@ -88,24 +87,11 @@ func (b *Board) pick(view *fsm.View, kind weirv1.TaskKind, tried map[fsm.Incarna
 			b.polls[n.Incarnation] = false
 		case !known:
 			pending = true
-		case capabilityFor(kind) != "" && !b.can(n.Incarnation, capabilityFor(kind)):
 		case polls && (best.Name == "" || load[n.Incarnation] < load[best.Incarnation]):
 			best = n
 		}
 	}
-	return best, pending && (best.Name == "" || needsEqualAgents(kind))
-}
-
-// capabilityFor returns "" for a kind of task that every agent knows.
-func capabilityFor(kind weirv1.TaskKind) string {
-	switch kind { //nolint:exhaustive // see above
-	case weirv1.TaskKind_TASK_KIND_INSPECT_SOURCE:
-		return capability.InspectSource
-	case weirv1.TaskKind_TASK_KIND_RECONCILE_TABLES, weirv1.TaskKind_TASK_KIND_REPAIR_TABLES:
-		return capability.Reconcile
-	default:
-		return ""
-	}
+	return best, pending && best.Name == ""
 }
 
 // takesTasks excludes a group's worker and a drained or fenced node, because a task reveals URIs and its result is trusted. A task

@@ -50,16 +50,12 @@ func (vr *Verifier) verifyOnSchedule(ctx context.Context, id fsm.ChangefeedID) {
 	}
 }
 
-// record stores an outcome, if the cluster can. Below feature level 4, only the client learns of it.
+// record stores an outcome.
 func (v *verification) record(ctx context.Context, command fsm.Command) error {
-	view, _, err := v.current()
-	if err != nil {
+	if _, _, err := v.current(); err != nil {
 		return err
 	}
-	if level := view.RequireLevel(fsm.Level4); !level.OK() {
-		return nil
-	}
-	_, err = v.verifier.host.Propose(ctx, &weirv1.RequestHeader{By: "verification"}, command)
+	_, err := v.verifier.host.Propose(ctx, &weirv1.RequestHeader{By: "verification"}, command)
 	if e, ok := errors.AsType[*apierror.RejectedError](err); ok && e.Verdict.Reason == fsm.UnknownTable {
 		return errTableDropped
 	}

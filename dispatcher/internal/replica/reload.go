@@ -20,7 +20,7 @@ import (
 
 // keepsRowsThrough reports whether a step is a reload during which the replica has rows for its readers.
 func (e *Event) keepsRowsThrough(s *schema.Step, t *target) bool {
-	return s.Reload != nil && t.rows && e.mayStage(t)
+	return s.Reload != nil && t.rows && e.stages
 }
 
 // canStageReload reports whether a staging table can take a reload's rows as they are streamed.

@@ -83,15 +83,6 @@ func isStaged(gaps []dispatcher.Gap) bool {
 	return slices.ContainsFunc(gaps, func(g dispatcher.Gap) bool { return g.Staging.Active })
 }
 
-// mayStage reports whether a table's next copy can be staged. An agent of release 0.2.0 cannot read the cursor of a staged
-// gap. It requests another copy, and leaves a gap without the state that this release adds. Staging that copy too would
-// repeat this forever.
-func (e *Event) mayStage(t *target) bool {
-	return e.stages && !slices.ContainsFunc(t.gaps, func(g dispatcher.Gap) bool {
-		return g.Reason == dispatcher.ReasonCopyDeferred && !g.Staging.Active && g.StaleSinceMS == 0
-	})
-}
-
 // staleSince returns the time for the gap that the barrier opens over a table.
 func (e *Event) staleSince(t *target) int64 {
 	if !e.stages {
@@ -103,7 +94,7 @@ func (e *Event) staleSince(t *target) int64 {
 // restart prepares a table for a new copy, and returns its gap.
 func (e *Event) restart(ctx context.Context, t *target, want *Layout, s *schema.Step) (gap dispatcher.Gap, err error) {
 	// A table whose key is deferred has only a part of its first copy, which is not worth keeping.
-	if !t.exists || s.Copy == schema.CopyMerge || !e.mayStage(t) || t.keyDeferred {
+	if !t.exists || s.Copy == schema.CopyMerge || !e.stages || t.keyDeferred {
 		return gap, e.reset(ctx, want, s)
 	}
 	// An empty partition cannot be altered either while the others keep their rows.

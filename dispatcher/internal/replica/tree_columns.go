@@ -53,7 +53,7 @@ func (c *treeChange) prepareMember(ctx context.Context, s *schema.Step) (root st
 	if err != nil {
 		return "", err
 	}
-	if node.Inherits && !c.mayStage(from) && s.Reason == "" && s.Copy != 0 && s.Copy != schema.CopyMerge {
+	if node.Inherits && !c.stages && s.Reason == "" && s.Copy != 0 && s.Copy != schema.CopyMerge {
 		if _, err := c.attempt(ctx, func() error { return c.truncateOnly(ctx, from.name) }); err != nil {
 			return "", err
 		}

@@ -74,7 +74,6 @@ func All(t *testing.T, fixture func(testing.TB) *Fixture, only ...string) {
 		{"a reloaded table keeps its rows until the swap", reloadKeepsRows},
 		{"a reload that cannot be streamed keeps the rows too", reloadFallsBackToACopy},
 		{"a staged copy loses its table", stagingTableDropped},
-		{"a staged copy beside an old agent", stagingBesideAnOldAgent},
 		{"a staged copy is interrupted at its swap", swapInterrupted},
 		{"a replaced replica is in doubt", replacedReplica},
 		{"a replica that was swapped out is in doubt", swappedOutReplica},

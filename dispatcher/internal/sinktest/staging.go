@@ -118,18 +118,6 @@ func stagingTableDropped(t *testing.T, p *Fixture) {
 	require.Empty(t, p.Layout(t, staging))
 }
 
-// stagingBesideAnOldAgent: the gap that an agent of release 0.2.0 leaves gets it a copy that it can make.
-func stagingBesideAnOldAgent(t *testing.T, p *Fixture) {
-	f := NewStaging(t, p)
-	w := f.Replica("t", Plain, Put(1, "old"))
-	f.Migrate(Recopy("t", Plain, schema.CopyOwn))
-	staging := p.stagingTable(t)
-	p.Query(t, "UPDATE weir_gaps SET after_key = '', reason = 'COPY_DEFERRED'")
-	f.Migrate(Recopy("t", Plain, schema.CopyOwn))
-	require.Equal(t, []dispatcher.Gap{{}}, Gaps(t, w))
-	require.Empty(t, p.rows(t, "t", "id")+p.Layout(t, staging))
-}
-
 // swapInterrupted: wherever an attempt ends, the table has all of its old rows or all of its new ones.
 func swapInterrupted(t *testing.T, p *Fixture) {
 	f := NewStaging(t, p)

@@ -1,7 +1,7 @@
 // Package advice gives messages for people their parts: a summary, a cause, a next step and an SQL statement.
 //
 // The code that knows a problem fills in the parts, and they travel as fields, in Go errors and in protobuf. No code derives a fact
-// from their wording. Only text that has been stored as one line, or that comes from an older release, is parsed; see stored.go.
+// from their wording. Only text that has been stored as one line is parsed; see stored.go.
 package advice
 
 import (

@@ -34,7 +34,6 @@ func TestOlderPeersAreUnderstood(t *testing.T) {
 	require.Equal(t, add, Parse("column c is missing; add it at the sink: "+add+"; then run: weir table copy app --table t").Statement)
 	require.Equal(t, Message{Summary: "it is locked.", NextStep: "resolve that at the sink", Statement: "KILL 7"},
 		ParseFailure("SINK_BUSY", "it is locked. Next step: To disconnect it, run at the sink: KILL 7"))
-	require.Equal(t, "5.9", NewerToken("FENCED: the sink rejected token 5.1#1 for t: token 5.9#2 of n2/7 is newer; this node stops"))
 }
 
 func TestALongDescriptionLeavesRoomForTheNextStep(t *testing.T) {

@@ -5,14 +5,10 @@ import (
 	"strings"
 )
 
-// This file has all code that reads Weir's own messages. Two kinds of text need that:
+// This file has all code that reads Weir's own messages. The replicated state and the gaps at a sink have one string for a failure.
+// [Message.String] writes the parts into it with labels, in a line that reads well as it is, and [Parse] reads them back:
 //
-//   - The replicated state and the gaps at a sink have one string for a failure. [Message.String] writes the parts into it with labels,
-//     in a line that reads well as it is, and [Parse] reads them back:
-//
-//     Table public.log cannot be replicated. Cause: It has no primary key. Next step: Add one, or pass --exclude public.log.
-//
-//   - Releases up to 0.3.0 send no fields. Their wording can no longer change, so the patterns for it are fixed too.
+//	Table public.log cannot be replicated. Cause: It has no primary key. Next step: Add one, or pass --exclude public.log.
 
 const (
 	causeLabel     = " Cause: "
@@ -68,7 +64,7 @@ func atEnd(statement string) *regexp.Regexp {
 	return regexp.MustCompile(`(?s)^(.*)(?:` + statementLabel + `|([;,] (?:add it|run) at the sink: ))` + statement + `$`)
 }
 
-// Parse splits a stored line, or the text of an older node, into its parts. Text without labels is all summary.
+// Parse splits a stored line into its parts. Text without labels is all summary.
 func Parse(text string) Message { return ParseFailure("", text) }
 
 // ParseFailure is Parse for a line whose reason code is known.
@@ -101,25 +97,6 @@ func (m Message) OrParse(line string) Message {
 		return Parse(line)
 	}
 	return m
-}
-
-// ParseOlderError splits the message of a server up to release 0.2.0, which has its next step after the first semicolon.
-func ParseOlderError(message string) Message {
-	m := Parse(message)
-	if m.NextStep == "" && m.Cause == "" {
-		m.Summary, m.NextStep, _ = strings.Cut(message, "; ")
-	}
-	return m
-}
-
-var newerToken = regexp.MustCompile(`: token (\d+\.\d+)#\d+ of .* is newer`)
-
-// NewerToken returns the store's token in the detail of a FENCED report of an older node, as GENERATION.SEQUENCE, or "".
-func NewerToken(detail string) string {
-	if found := newerToken.FindStringSubmatch(detail); found != nil {
-		return found[1]
-	}
-	return ""
 }
 
 // LacksWriteTime reports whether the stored detail of a MALFORMED verdict says that a sink has neither fencing nor a maximum write

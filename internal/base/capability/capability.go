@@ -1,21 +1,15 @@
-// Package capability names what a node can do beyond the first version of the worker protocol. Nodes declare these names to the leader,
-// which gives work only to those that can do it. A version number cannot serve for that, because workers have several implementations.
+// Package capability names what an agent can do beyond the first version of the worker protocol. An agent declares these names when it
+// polls for tasks. A version number cannot serve for that, because the protocol has several implementations.
 package capability
 
-// The capabilities of agents. The names are API.
-const (
-	// InspectSource and CheckAccess are the tasks of the same names.
-	InspectSource = "inspect-source"
-	CheckAccess   = "check-access"
-	// RecordedCopies means that the agent records its requests for a copy at the source, and honors only recorded ones.
-	RecordedCopies = "recorded-copies"
-	// Reconcile means that the agent compares and repairs tables, and that its triggers report tables by their ids.
-	Reconcile = "reconcile"
-	// IdentifyReplicas means that the agent's reconciliations notice a replica that someone else has replaced.
-	IdentifyReplicas = "identify-replicas"
-)
+import "slices"
 
-// OfAgent returns the capabilities of this release's agent.
+// OfAgent returns the capabilities of this release's agent, all of which the leader requires. The names are API.
 func OfAgent() []string {
-	return []string{CheckAccess, IdentifyReplicas, InspectSource, Reconcile, RecordedCopies}
+	return []string{"check-access", "identify-replicas", "inspect-source", "reconcile", "recorded-copies"}
+}
+
+// Missing returns the capabilities of an agent that are not among the declared ones.
+func Missing(declared []string) []string {
+	return slices.DeleteFunc(OfAgent(), func(name string) bool { return slices.Contains(declared, name) })
 }

@@ -16,7 +16,7 @@ type Contact struct {
 	Silence       time.Duration
 	// Requests is the verdict on a worker that serves requests.
 	Requests outlier.Verdict
-	// HasTraffic means that the worker reports its requests. Watchers is nil if it does not say what else it watches.
+	// HasTraffic means that the worker reports its requests. Watchers says what else it watches.
 	HasTraffic bool
-	Watchers   *session.Watchers
+	Watchers   session.Watchers
 }

@@ -75,6 +75,10 @@ const (
 	WatchExpired
 	// StateDiffers: the servers' states differ, and no majority shows which is correct.
 	StateDiffers
+	// LevelTooLow: not proposed; the state is below fsm.MinLevel.
+	LevelTooLow
+	// NodeTooOld: the node runs a release that this server cannot work with.
+	NodeTooOld
 )
 
 // Info is the wire representation of a [Kind].
@@ -133,6 +137,14 @@ var kinds = map[Kind]Info{ //nolint:gochecknoglobals // a constant table
 	NotReady: {
 		outcome.ReasonNotReady, codes.Unavailable, outcome.NotProposed, TransientRetryDelay,
 		"this server is still starting", "try again in a moment",
+	},
+	LevelTooLow: {
+		outcome.ReasonLevelTooLow, codes.Unavailable, outcome.NotProposed, TransientRetryDelay,
+		"the cluster's feature level is too low for this version", "start every server with this version",
+	},
+	NodeTooOld: {
+		outcome.ReasonNodeTooOld, codes.FailedPrecondition, outcome.Rejected, 0,
+		"the node runs a release that is too old for this server", "upgrade it",
 	},
 	BadRequest: {
 		outcome.ReasonMalformed, codes.InvalidArgument, outcome.Invalid, 0,

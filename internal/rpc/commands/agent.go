@@ -16,7 +16,7 @@ import (
 //   - One that changes only a source or a sink, such as CopyTables.
 //   - One that is [Unresolved].
 //   - One that is complete, but that an agent should check, or whose tables it should publish. Such a request is still
-//     accepted if no agent is running, because clients of release 0.1.0 send it to clusters that have none.
+//     accepted if no agent is running, because a cluster may have only embedded workers.
 func NeedsAgent(view *fsm.View, req Request) bool {
 	switch req.(type) {
 	case *weirv1.InstallEventTriggerRequest, *weirv1.UninstallEventTriggerRequest, *weirv1.DropSlotRequest,
@@ -66,9 +66,6 @@ func needsCheck(view *fsm.View, req Request) bool {
 	// path as that attempt, because the two paths store different digests with the verdict.
 	if first, retry := view.Request(fsm.RequestID(req.GetHeader().GetRequestId())); retry {
 		return first.Body == ContentFingerprint(req)
-	}
-	if view.Meta().Level < fsm.Level3 {
-		return false
 	}
 	switch r := req.(type) {
 	case *weirv1.CreateChangefeedRequest:

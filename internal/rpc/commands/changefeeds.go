@@ -29,7 +29,7 @@ func createChangefeed(view *fsm.View, req *weirv1.CreateChangefeedRequest) (fsm.
 	if field, problem := CreationOf(req).CheckScope(); field != "" {
 		return nil, apierror.Malformed(field, problem)
 	}
-	rules, err := placementRules(view, "placement", req.GetPlacement())
+	rules, err := placementRules("placement", req.GetPlacement())
 	if err != nil {
 		return nil, err
 	}
@@ -37,7 +37,7 @@ func createChangefeed(view *fsm.View, req *weirv1.CreateChangefeedRequest) (fsm.
 	return &fsm.CreateChangefeed{
 		Name: req.GetName(), Source: req.GetSource(), Sink: req.GetSink(), SinkFenced: fenced,
 		SinkMaxWriteMS: req.GetSinkMaxWriteMs(), Start: start, Tables: nodewire.ToTableSpecs(req.GetTables()),
-		SyncPointEvery: req.GetSyncPointEvery(), Scope: scopeToStore(view, req.GetPatterns()), Placement: rules,
+		SyncPointEvery: req.GetSyncPointEvery(), Scope: nodewire.ToScope(req.GetPatterns()), Placement: rules,
 	}, nil
 }
 
@@ -63,39 +63,36 @@ func updateChangefeed(view *fsm.View, req *weirv1.UpdateChangefeedRequest) (fsm.
 		return nil, apierror.Malformed("sink",
 			"must be a sqlite, postgres or mysql URI, because no other sink can be compared with the current one")
 	}
-	if err := requireLevel4(view); err != nil {
-		return nil, err
-	}
 	return &fsm.ReplaceSink{Update: update, Sink: req.GetSink(), StatusAt: feed.StatusAt}, nil
 }
 
-func resumeChangefeed(req *weirv1.ResumeChangefeedRequest) (fsm.Command, error) {
+func resumeChangefeed(view *fsm.View, req *weirv1.ResumeChangefeedRequest) (fsm.Command, error) {
+	if req.GetRecopy() {
+		return Recopy(view, req)
+	}
 	from, err := nodewire.ToPosition(req.GetFrom())
 	if err != nil {
 		return nil, apierror.Malformed("from", err.Error())
 	}
-	return &fsm.ResumeChangefeed{
-		Name: req.GetName(), HasFrom: req.GetFrom() != nil, From: from, Force: req.GetForce(),
-	}, nil
+	resume := &fsm.ResumeChangefeed{Name: req.GetName(), HasFrom: req.GetFrom() != nil, From: from, Force: req.GetForce()}
+	if _, repeated := view.Request(fsm.RequestID(req.GetHeader().GetRequestId())); repeated { // a retry gets its cached verdict
+		return resume, nil
+	}
+	return resume, checkNotBeyondWAL(view, resume)
 }
 
-func removeChangefeed(view *fsm.View, req *weirv1.RemoveChangefeedRequest) (fsm.Command, error) {
-	switch level := view.RequireLevel(fsm.Level3); {
-	case req.GetKeepSlot() && level.OK():
-		return &fsm.AbandonChangefeed{Name: req.GetName(), ID: fsm.ChangefeedID(req.GetExpectId())}, nil
-	case req.GetExpectId() == 0: // below level 3 every removal keeps the slot
-		return &fsm.RemoveChangefeed{Name: req.GetName()}, nil
+func removeChangefeed(req *weirv1.RemoveChangefeedRequest) (fsm.Command, error) {
+	switch {
 	case req.GetKeepSlot():
-		return nil, &apierror.RejectedError{Verdict: level}
+		return &fsm.AbandonChangefeed{Name: req.GetName(), ID: fsm.ChangefeedID(req.GetExpectId())}, nil
+	case req.GetExpectId() == 0:
+		return &fsm.RemoveChangefeed{Name: req.GetName()}, nil
 	default:
 		return nil, apierror.Malformed("expect_id", "needs keep_slot")
 	}
 }
 
 func scheduleVerification(view *fsm.View, req *weirv1.ScheduleVerificationRequest) (fsm.Command, error) {
-	if err := requireLevel4(view); err != nil {
-		return nil, err
-	}
 	if feed, exists := view.Changefeed(req.GetName()); exists && req.GetEveryMs() != 0 {
 		if err := CheckVerifiable(feed); err != nil {
 			return nil, err
@@ -121,14 +118,14 @@ func CheckQueryable(feed fsm.Changefeed) error {
 		Next("watch its watermark instead")
 }
 
-func addTables(view *fsm.View, req *weirv1.AddTablesRequest) (fsm.Command, error) {
+func addTables(req *weirv1.AddTablesRequest) (fsm.Command, error) {
 	start, err := nodewire.ToPosition(req.GetStart())
 	if err != nil {
 		return nil, apierror.Malformed("start", err.Error())
 	}
 	return &fsm.AddTables{
 		Changefeed: req.GetChangefeed(), Start: start, Tables: nodewire.ToTableSpecs(req.GetTables()),
-		Scope: scopeToStore(view, req.GetPatterns()),
+		Scope: nodewire.ToScope(req.GetPatterns()),
 	}, nil
 }
 

@@ -22,7 +22,7 @@ type Request interface {
 }
 
 // Of validates a request and converts it to its command. It ignores the fields that make a request [Unresolved], except that
-// it rejects an operator's split_at. The view resolves names to ids and has the feature level.
+// it rejects an operator's split_at. The view resolves names to ids.
 func Of(view *fsm.View, req Request) (fsm.Command, error) {
 	switch r := req.(type) {
 	case *weirv1.CreateChangefeedRequest:
@@ -34,11 +34,11 @@ func Of(view *fsm.View, req Request) (fsm.Command, error) {
 	case *weirv1.PauseChangefeedRequest:
 		return &fsm.PauseChangefeed{Name: r.GetName()}, nil
 	case *weirv1.ResumeChangefeedRequest:
-		return checkedResume(view, r)
+		return resumeChangefeed(view, r)
 	case *weirv1.RemoveChangefeedRequest:
-		return removeChangefeed(view, r)
+		return removeChangefeed(r)
 	case *weirv1.AddTablesRequest:
-		return addTables(view, r)
+		return addTables(r)
 	case *weirv1.DropTablesRequest:
 		return dropTables(r), nil
 	case *weirv1.AdmitOperatorRequest:
@@ -50,26 +50,26 @@ func Of(view *fsm.View, req Request) (fsm.Command, error) {
 	case *weirv1.DecideBarrierRequest:
 		return decideBarrier(view, r)
 	case *weirv1.SetPolicyRequest:
-		return setPolicy(view, r)
+		return setPolicy(r)
 	case *weirv1.SetLagThresholdRequest:
-		return &fsm.SetLagThreshold{Name: r.GetName(), ThresholdMS: r.GetLagThresholdMs()}, requireLevel4(view)
+		return &fsm.SetLagThreshold{Name: r.GetName(), ThresholdMS: r.GetLagThresholdMs()}, nil
 	case *weirv1.SetPlacementRulesRequest:
 		return setPlacement(view, r)
 	case *weirv1.PinDispatcherRequest:
-		return &fsm.PinDispatcher{Dispatcher: fsm.DispatcherID(r.GetDispatcher()), Node: fsm.NodeName(r.GetNode())}, requireLevel4(view)
+		return &fsm.PinDispatcher{Dispatcher: fsm.DispatcherID(r.GetDispatcher()), Node: fsm.NodeName(r.GetNode())}, nil
 	case *weirv1.ConfigureNodeRequest:
-		return configureNode(view, r)
+		return configureNode(r)
 	case *weirv1.RemoveNodeRequest:
-		return &fsm.RemoveNode{Node: fsm.NodeName(r.GetName())}, requireLevel4(view)
+		return &fsm.RemoveNode{Node: fsm.NodeName(r.GetName())}, nil
 	case *weirv1.RegisterRequest:
-		return registerNode(view, r)
+		return registerNode(r)
 	default:
 		return groupCommandOf(view, req)
 	}
 }
 
 // nodeCommandOf is [Of] for the requests about nodes and servers.
-func nodeCommandOf(view *fsm.View, req Request) (fsm.Command, error) {
+func nodeCommandOf(req Request) (fsm.Command, error) {
 	switch r := req.(type) {
 	case *weirv1.FenceNodeRequest:
 		return &fsm.FenceNode{
@@ -86,7 +86,7 @@ func nodeCommandOf(view *fsm.View, req Request) (fsm.Command, error) {
 		}
 		return command, nil
 	case *weirv1.ReportExitRequest:
-		return reportExit(view, r), nil
+		return reportExit(r), nil
 	case *weirv1.AnnounceServerRequest:
 		return &fsm.AnnounceServer{
 			Server: fsm.ServerID(r.GetServer()), Address: r.GetAddress(), HighestLevel: r.GetHighestLevel(),
@@ -96,11 +96,8 @@ func nodeCommandOf(view *fsm.View, req Request) (fsm.Command, error) {
 	}
 }
 
-// reportExit leaves out the evidence that older servers could not decode. The proof of the exit matters more.
-func reportExit(view *fsm.View, r *weirv1.ReportExitRequest) *fsm.ReportExit {
+func reportExit(r *weirv1.ReportExitRequest) *fsm.ReportExit {
 	c := &fsm.ReportExit{Node: fsm.NodeName(r.GetNode()), BootID: r.GetBootId(), Exit: fsm.Exit{Incarnation: fsm.Incarnation(r.GetIncarnation())}}
-	if view.Meta().Level >= fsm.Level6 {
-		c.Shard, c.Cause = r.GetShard(), r.GetCause()
-	}
+	c.Shard, c.Cause = r.GetShard(), r.GetCause()
 	return c
 }

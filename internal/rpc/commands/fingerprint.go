@@ -20,10 +20,9 @@ const MaxFingerprint = 64
 
 // CallerFingerprint returns the digest of the header's fingerprint, and whether it identifies the request with the given id.
 //
-// It does so only from feature level 4, at which every server that may receive a retry understands it. If the id already has a
-// verdict under another digest, the request is compared by its content: its first attempt may have preceded the upgrade.
+// If the id already has a verdict under another digest, the request is compared by its content: its first attempt may have had no fingerprint.
 func CallerFingerprint(view *fsm.View, header *weirv1.RequestHeader, id string) (fsm.Digest, bool) {
-	if header.GetFingerprint() == "" || view.Meta().Level < fsm.Level4 {
+	if header.GetFingerprint() == "" {
 		return fsm.Digest{}, false
 	}
 	digest := FingerprintDigest(header.GetFingerprint())

@@ -11,16 +11,16 @@ import (
 	"github.com/weir-project/weir/internal/rpc/apierror"
 )
 
-func setPolicy(view *fsm.View, req *weirv1.SetPolicyRequest) (fsm.Command, error) {
+func setPolicy(req *weirv1.SetPolicyRequest) (fsm.Command, error) {
 	p := req.GetPolicy()
 	if p == nil {
 		return nil, apierror.Malformed("policy", "is missing")
 	}
 	if len(req.GetUpdateFields()) > 0 {
-		return updatePolicy(view, p, req.GetUpdateFields())
+		return updatePolicy(p, req.GetUpdateFields())
 	}
 	if names, scheduling := replacedSettings(p); scheduling { // fsm.SetPolicy could not reset them
-		return updatePolicy(view, p, names)
+		return updatePolicy(p, names)
 	}
 	return &fsm.SetPolicy{Policy: fsm.Policy{
 		MaxDispatchers: p.GetMaxDispatchers(), MaxPlacementsPerNode: p.GetMaxPlacementsPerNode(), MaxOperators: p.GetMaxOperators(),
@@ -34,14 +34,14 @@ func setPolicy(view *fsm.View, req *weirv1.SetPolicyRequest) (fsm.Command, error
 }
 
 // replacedSettings lists the limits that a request without update_fields changes. Those are all limits, except the
-// scheduling settings that the request leaves unset: a client of release 0.2.0 does not know them, and must not switch
+// scheduling settings that the request leaves unset: a client that does not know them must not switch
 // balancing back on by accident. scheduling reports whether the request sets any of them.
 func replacedSettings(p *weirv1.Policy) (names []string, scheduling bool) {
 	m := p.ProtoReflect()
 	fields := m.Descriptor().Fields()
 	for i := range fields.Len() {
 		name := string(fields.Get(i).Name())
-		if isSchedulingSetting(fsm.PolicySetting{Name: name}) {
+		if isSchedulingSetting(name) {
 			if !m.Has(fields.Get(i)) {
 				continue
 			}
@@ -52,19 +52,8 @@ func replacedSettings(p *weirv1.Policy) (names []string, scheduling bool) {
 	return names, scheduling
 }
 
-func updatePolicy(view *fsm.View, p *weirv1.Policy, names []string) (fsm.Command, error) {
-	settings, err := PolicySettings(p, names)
-	if err != nil {
-		return nil, err
-	}
-	if requireLevel4(view) != nil {
-		return updatePolicyBelowLevel4(view, settings)
-	}
-	return &fsm.UpdatePolicy{Settings: settings}, nil
-}
-
-// PolicySettings lists the named limits, in canonical order.
-func PolicySettings(p *weirv1.Policy, names []string) ([]fsm.PolicySetting, error) {
+// updatePolicy lists the named limits in canonical order, so that a retry has the same command.
+func updatePolicy(p *weirv1.Policy, names []string) (fsm.Command, error) {
 	var settings []fsm.PolicySetting
 	policy := p.ProtoReflect()
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
@@ -79,9 +68,9 @@ func PolicySettings(p *weirv1.Policy, names []string) ([]fsm.PolicySetting, erro
 		}
 		settings = append(settings, setting)
 	}
-	return settings, nil
+	return &fsm.UpdatePolicy{Settings: settings}, nil
 }
 
-func isSchedulingSetting(s fsm.PolicySetting) bool {
-	return s.Name == "balance_off" || s.Name == "spread_changefeeds" || s.Name == "moves_per_minute" || s.Name == "pack_rows_per_second"
+func isSchedulingSetting(name string) bool {
+	return name == "balance_off" || name == "spread_changefeeds" || name == "moves_per_minute" || name == "pack_rows_per_second"
 }

@@ -15,9 +15,6 @@ func Recopy(view *fsm.View, req *weirv1.ResumeChangefeedRequest) (*fsm.ResumeCha
 		return nil, apierror.Malformed("from", "must be omitted with recopy, which starts at a new replication slot")
 	}
 	name := req.GetName()
-	if err := requireLevel4(view); err != nil {
-		return nil, err
-	}
 	feed, err := ChangefeedNamed(view, name)
 	if err != nil {
 		return nil, err

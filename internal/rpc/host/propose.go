@@ -27,7 +27,7 @@ func (h *Host) Proposal(header *weirv1.RequestHeader, id string, command fsm.Com
 	}
 	if view, _, ok := h.Replica.Local(); ok {
 		if digest, applies := commands.CallerFingerprint(view, header, id); applies {
-			p.Level, p.Fingerprint = fsm.Level3, digest
+			p.Level, p.Fingerprint = fsm.MinLevel, digest
 		}
 	}
 	return p
@@ -38,7 +38,7 @@ func (h *Host) Proposal(header *weirv1.RequestHeader, id string, command fsm.Com
 func (h *Host) DerivedProposal(req commands.Request, command fsm.Command) fsm.Proposal {
 	p := h.Proposal(req.GetHeader(), req.GetHeader().GetRequestId(), command)
 	if p.Fingerprint == (fsm.Digest{}) {
-		p.Level, p.Fingerprint = fsm.Level3, commands.ContentFingerprint(req)
+		p.Level, p.Fingerprint = fsm.MinLevel, commands.ContentFingerprint(req)
 	}
 	return p
 }

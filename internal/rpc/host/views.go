@@ -27,7 +27,8 @@ func (h *Host) LocalView() (*fsm.View, error) {
 	return view, nil
 }
 
-// LeaderView is [Host.LocalView] for work that only the leader does. It fails once this server stops leading or shuts down.
+// LeaderView is [Host.LocalView] for work that only the leader does. It fails once this server stops leading or shuts down,
+// and while the state is below [fsm.MinLevel].
 func (h *Host) LeaderView() (*fsm.View, error) {
 	if h.Stopping() {
 		return nil, &apierror.Error{Kind: apierror.ShuttingDown}
@@ -35,7 +36,11 @@ func (h *Host) LeaderView() (*fsm.View, error) {
 	if lead := h.Leadership(); !lead.Leading {
 		return nil, h.NotLeader(lead)
 	}
-	return h.LocalView()
+	view, err := h.LocalView()
+	if err == nil && view.Meta().Level < fsm.MinLevel {
+		return nil, &apierror.Error{Kind: apierror.LevelTooLow}
+	}
+	return view, err
 }
 
 // StaleView waits until this server has applied minIndex. It returns the local state, and the time since that was last known to

@@ -34,15 +34,12 @@ func AddExplanation(facts map[string]string, reason string, m advice.Message) {
 	}
 }
 
-// TakeExplanation removes the parts of a message from its facts, and returns them. Servers up to release 0.2.0 send only the message.
+// TakeExplanation removes the parts of a message from its facts, and returns them.
 func TakeExplanation(facts map[string]string, message string) advice.Message {
 	m := advice.Message{Summary: facts[FactSummary], Cause: facts[FactCause], NextStep: facts[FactNextStep], Statement: facts[FactStatement]}
 	m.NextStep = strings.TrimSuffix(m.NextStep, ": "+m.Statement)
 	for _, name := range []string{FactSummary, FactCause, FactNextStep, FactStatement} {
 		delete(facts, name)
 	}
-	if m.Summary == "" {
-		return advice.ParseOlderError(message)
-	}
-	return m
+	return m.OrParse(message)
 }

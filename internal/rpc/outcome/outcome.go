@@ -74,6 +74,8 @@ const (
 	ReasonWatchExpired      = "WATCH_EXPIRED"
 	ReasonSessionDuplicate  = "SESSION_DUPLICATE"
 	ReasonStateDiffers      = "STATE_DIFFERS"
+	ReasonLevelTooLow       = "FEATURE_LEVEL_TOO_LOW"
+	ReasonNodeTooOld        = "NODE_TOO_OLD"
 	ReasonDeadline          = "DEADLINE"
 	ReasonInternal          = "INTERNAL"
 )

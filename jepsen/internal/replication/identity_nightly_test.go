@@ -95,29 +95,17 @@ func TestReplicasOfRelease040GetTheirIdentityWithoutACopy(t *testing.T) {
 				"DROP TABLE replaced", "ALTER TABLE dump RENAME TO replaced")
 		}
 	}
-	restart := func(binary string, processes int, meanwhile func()) {
-		for _, p := range c.Processes()[:processes] {
-			p.Stop(waitLimit)
-		}
-		meanwhile()
-		for _, p := range c.Processes()[:processes] {
-			p.SetBinary(binary)
-			require.NoError(t, p.Start())
-		}
-		c.awaitAgents(t)
+	requireEqual()
+
+	for _, p := range c.Processes() {
+		p.Stop(waitLimit)
 	}
-	requireEqual()
-
-	// The server and one agent are upgraded. At PostgreSQL, the release has left the replica's file in its stamp.
-	restart(process.Weir(t), 2, func() { replace(feeds[0]) })
-	requireEqual()
-	replace(feeds...)
-	requireEqual()
-
-	restart(binary, 2, func() {})
-	source.exec(t, "ALTER TABLE kept ADD n int DEFAULT 1")
-	requireEqual()
-	restart(process.Weir(t), 3, func() {})
+	replace(feeds[0]) // at PostgreSQL, the release has left the replica's file in its stamp
+	for _, p := range c.Processes() {
+		p.SetBinary(process.Weir(t))
+		require.NoError(t, p.Start())
+	}
+	c.awaitAgents(t)
 	requireEqual()
 	replace(feeds...)
 	requireEqual()

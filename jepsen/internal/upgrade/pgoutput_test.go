@@ -88,7 +88,7 @@ func continuePgoutput(t *testing.T, binary, fixture string) {
 		c.trustOldTriggers()
 	}
 	c.awaitEqual(source, sink.db)
-	require.Equal(t, m.Level, c.status().GetLevel(), "an existing cluster keeps its feature level until it is upgraded")
+	c.requireLevelOfPreviousRelease()
 
 	// The release's event triggers must keep working, also at the newest feature level.
 	c.upgrade()

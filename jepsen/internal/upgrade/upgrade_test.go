@@ -82,7 +82,7 @@ func continueFrom(t *testing.T, binary, fixture string) {
 	if m.Level >= cursorLevel {
 		g.verifyEvents()
 	}
-	require.Equal(t, m.Level, c.status().GetLevel(), "an existing cluster keeps its feature level until it is upgraded")
+	c.requireLevelOfPreviousRelease()
 
 	c.upgrade()
 	// The restart replays a log that has entries of both builds and their feature levels.
@@ -113,6 +113,13 @@ func (c *testCluster) extract(fixture string) (m manifest) {
 	require.NoError(c.t, json.Unmarshal(c.read(manifestFile), &m))
 	return m
 }
+
+// requireLevelOfPreviousRelease checks that the leader has raised an archive's level just as far as it must. A rollback stays possible.
+func (c *testCluster) requireLevelOfPreviousRelease() {
+	require.Equal(c.t, previousRelease.Level, c.status().GetLevel())
+}
+
+var previousRelease = release.All[len(release.All)-1]
 
 // upgrade retries because the command is rejected until every server has announced its version.
 func (c *testCluster) upgrade() {

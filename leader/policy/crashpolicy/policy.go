@@ -14,16 +14,11 @@ type Assessment struct {
 	records map[fsm.DispatcherID]*record
 	// isolated is sorted, and includes shards that have been cleared since their last crash.
 	isolated []fsm.DispatcherID
-	level5   bool
 }
 
 // Assess reads the group's losses. Its cost depends only on those, and not on the size of the group.
 func Assess(view *fsm.View, group *fsm.Changefeed) *Assessment {
 	a := &Assessment{view: view}
-	if group.IsGroup() && view.Meta().Level == fsm.Level5 {
-		a.readLevel5(group)
-		return a
-	}
 	losses := readLosses(view, group.ID)
 	if len(losses) == 0 {
 		return a
@@ -46,9 +41,6 @@ func Assess(view *fsm.View, group *fsm.Changefeed) *Assessment {
 // Of returns the evidence against a shard, or the zero value if it has been cleared or has been in only one crash. Time on a
 // worker that may be dead clears nothing, so the caller says whether the shard's worker is known to be alive.
 func (a *Assessment) Of(row fsm.Dispatcher, workerAlive bool) Shard {
-	if a.level5 {
-		return a.ofLevel5(row, workerAlive)
-	}
 	r := a.records[row.ID]
 	if r == nil {
 		return Shard{}

@@ -16,7 +16,7 @@ type Workers struct {
 	Last  fsm.NodeName
 	Cause string
 
-	// crashedMS has the time of each crash, like FirstMS. It is empty at level 5.
+	// crashedMS has the time of each crash, like FirstMS.
 	crashedMS []uint64
 }
 

@@ -1,7 +1,6 @@
 package reconcile
 
 import (
-	"cmp"
 	"context"
 
 	"github.com/weir-project/weir/api/weirv1"
@@ -27,7 +26,7 @@ func (t *tableCheck) checkIdentity(ctx context.Context) {
 	}
 	cause := t.causeOfDoubt()
 	// A table that began without a copy would fail its verification although nothing has happened to it.
-	if r.ServerDoubt != 0 && t.beganWithCopy() && t.request.GetVerifies() {
+	if r.ServerDoubt != 0 && t.beganWithCopy() {
 		r.Doubt = catalog.Hash(r.Doubt, r.ServerDoubt)
 	}
 	switch {
@@ -66,10 +65,6 @@ func (t *tableCheck) resolveDoubt(ctx context.Context, cause string) {
 	// The user may have chosen a difference. A table that began without a copy lacks rows, and an earlier release may have merged it.
 	unchosen := t.beganWithCopy() && (verdict.GetWrongRows() || r.CopyIsKnown)
 	switch {
-	case !t.request.GetVerifies(): // the leader is of release 0.4.0, and the doubt stays for a later one
-		if ready {
-			t.probeOnce(ctx, cmp.Or(r.File, uint32(r.Doubt)), func(s Sample) bool { return s.Missing+s.Changed > 0 })
-		}
 	case !ready || verdict.GetDoubt() != r.Doubt:
 		d := t.difference(weirv1.CatalogAction_CATALOG_ACTION_VERIFY, inspection.ReasonUnverified, cause+", and its rows have yet to be verified")
 		d.Version, d.Degrades, d.Certain = r.Doubt, certain, ready

@@ -13,7 +13,7 @@ func TestTheServersStateHasOnlyCopiedTablesVerified(t *testing.T) {
 	differences := func(start weirv1.Stage) []*weirv1.CatalogDifference {
 		check := tableCheck{
 			comparison: &comparison{
-				task: &weirv1.Task{Start: &weirv1.Position{Stage: start}}, request: &weirv1.Reconciliation{Verifies: true},
+				task: &weirv1.Task{Start: &weirv1.Position{Stage: start}}, request: &weirv1.Reconciliation{},
 				source: &catalog.Source{}, result: &weirv1.ReconciliationResult{},
 			},
 			table: &catalog.Table{}, stamp: &weirv1.TableStamp{},

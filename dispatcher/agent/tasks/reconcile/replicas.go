@@ -167,7 +167,7 @@ func (t *tableCheck) checkUnlogged(ctx context.Context) {
 // another of its commands. Unless the barrier of that change has accounted for a rewrite, the rows are in doubt.
 func (t *tableCheck) checkRebuild() {
 	at := t.table.Details.RebuiltAt
-	if at <= max(t.task.GetStart().GetTs(), t.known.GetStart().GetTs(), t.replica.RewrittenAt) || !t.replica.Identified || !t.request.GetVerifies() {
+	if at <= max(t.task.GetStart().GetTs(), t.known.GetStart().GetTs(), t.replica.RewrittenAt) || !t.replica.Identified {
 		return
 	}
 	t.stamp.File, t.rebuilt = t.known.GetStamp().GetFile(), true

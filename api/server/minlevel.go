@@ -1,0 +1,58 @@
+package server
+
+import (
+	"context"
+
+	"google.golang.org/grpc"
+
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/featurelevel"
+	"github.com/weir-project/weir/internal/rpc/apierror"
+)
+
+// A server replays a log of any feature level, but its handlers know only the rules from [fsm.MinLevel] on. The state of a new cluster
+// is below that level for a moment, and so is that of an old release until every server has been upgraded and the leader has raised it.
+// The server then handles only the calls that get the cluster there. It still forwards calls, because its own state may merely lag.
+
+// fromMinLevel guards the handler of a call.
+func (s *Server) fromMinLevel(handler grpc.UnaryHandler) grpc.UnaryHandler {
+	return func(ctx context.Context, req any) (any, error) {
+		if !servesAnyLevel(req) {
+			if err := s.checkMinLevel(); err != nil {
+				return nil, err
+			}
+		}
+		return handler(ctx, req)
+	}
+}
+
+// servesAnyLevel reports whether a request is one with which servers watch each other and announce their versions, or with which an
+// operator steers their upgrade.
+func servesAnyLevel(req any) bool {
+	switch r := req.(type) {
+	case *weirv1.AnnounceServerRequest, *weirv1.GetServerStatusRequest, *weirv1.HashAtRequest, *weirv1.ListMembersRequest,
+		*weirv1.TransferLeadershipRequest:
+		return true
+	case *weirv1.JoinRequest:
+		return r.GetMember() // a server of the previous release announces itself like this
+	default:
+		return false
+	}
+}
+
+// checkMinLevel rejects a call if the local state is below the level. A server without a state leaves the error to the handler.
+func (s *Server) checkMinLevel() error {
+	view, ok := s.host.Applied()
+	if !ok || view.Meta().Level >= fsm.MinLevel {
+		return nil
+	}
+	var members []fsm.ServerID
+	for _, m := range s.replica.Members() {
+		members = append(members, m.ID)
+	}
+	m := featurelevel.Awaited(view, members)
+	return &apierror.Error{
+		Kind: apierror.LevelTooLow, Text: m.Summary, Cause: m.Cause, NextStep: m.NextStep, Have: uint64(view.Meta().Level), Want: fsm.MinLevel,
+	}
+}
