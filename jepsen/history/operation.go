@@ -128,8 +128,7 @@ func (a *Response) SameVerdict(b *Response) bool {
 }
 
 // agree reports whether b has each fact of a, with the same value. b may lack "by" and "operator_text", which a server looks up
-// when it responds and does not store with the verdict. Release 0.1.0 does not add them, and they are gone once the operator
-// has been evicted.
+// when it responds and does not store with the verdict. They are gone once the operator has been evicted.
 func agree(a, b map[string]string) bool {
 	for name, value := range a {
 		other, found := b[name]

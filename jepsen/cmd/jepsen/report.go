@@ -85,7 +85,7 @@ func (c *soakCommand) run(ctx context.Context, o *run.Options) error {
 	defer building.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	building.Go(func() { _, _ = release.First.Build(ctx) })
+	building.Go(func() { _, _ = release.Newest.Build(ctx) })
 	return soak.Run(ctx, &soak.Config{
 		Folder: filepath.Join(o.Dir, "soak"), Total: time.Duration(c.Hours * float64(time.Hour)), Each: c.Each, Workloads: c.Workloads,
 		MinRuns: c.MinRuns, Clusters: c.Clusters, Seed: o.Seed, Binary: o.Binary, Plaintext: o.Plaintext, Play: runInSubprocess, Out: o.Out,

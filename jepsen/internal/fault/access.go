@@ -29,13 +29,7 @@ func accessKinds() []*Kind {
 			How:  "a name server that responds after 1.5 s; the agent must register and hold a lease",
 		}, slowDNS),
 		procedure(&Kind{
-			Name: "load-balancer", Family: Network, Needs: ControlsServers, Aim: agent,
-			Missing: func(env *Environment) string {
-				if why := withoutHosts(env); why != "" {
-					return why
-				}
-				return belowMembershipLevel(env)
-			},
+			Name: "load-balancer", Family: Network, Needs: ControlsServers, Aim: agent, Missing: withoutHosts,
 			Does: "restarts an agent behind a TCP load balancer, and drops its packets to the servers' own addresses",
 			How:  "the agent must hold a lease before and after a leadership transfer, and `weir backup create` must work there",
 		}, behindBalancer),

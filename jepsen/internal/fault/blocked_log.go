@@ -13,12 +13,6 @@ func blockedLog() *Kind {
 		Name: "blocked-log", Family: Processes, Least: 500 * time.Millisecond, Most: 4 * time.Second,
 		Does: "blocks the log output of the leader or of any process, as a stuck journal does",
 		How:  "the harness stops reading the pipe of its standard error, and fills it",
-		Missing: func(env *Environment) string {
-			if env.Release != "" {
-				return "release 0.1.0 stalls when its log blocks"
-			}
-			return ""
-		},
 		Aim: func(ctx context.Context, env *Environment, free []*cluster.Process, r *rand.Rand) []*cluster.Process {
 			if r.IntN(2) == 0 {
 				return leader(ctx, env, free, r)

@@ -25,7 +25,7 @@ const raftLog = "raft.db"
 // damaged at a time.
 func corruption() *Kind {
 	k := procedure(&Kind{
-		Name: "corruption", Family: Disks, Needs: ControlsServers, Takes: ItsTargets, Aim: server, Missing: belowMembershipLevel,
+		Name: "corruption", Family: Disks, Needs: ControlsServers, Takes: ItsTargets, Aim: server,
 		Does: "flips bits in a file of a stopped server",
 		How:  "SIGKILL, 1 to 8 flips, and a restart; the server must exit with 78, or catch up and lead; then it is replaced",
 	}, nil)

@@ -129,11 +129,9 @@ type Environment struct {
 	KeepsLog bool
 	// Forbids is what the workload does not tolerate.
 	Forbids Needs
-	// Level is the feature level that the cluster started with.
-	Level uint32
 	// TLS is set if the cluster uses mutual TLS.
 	TLS bool
-	// Release is the released binary, if the servers started with it. NoRelease says why they could not.
+	// Release is the binary of the previous release, if the servers started with it. NoRelease says why they could not.
 	Release, NoRelease string
 	// Dial connects to a server as Admin does.
 	Dial func(ctx context.Context, address string) (net.Conn, error)

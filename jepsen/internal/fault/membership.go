@@ -13,50 +13,40 @@ import (
 	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
-// membershipLevel is the feature level that introduced membership changes and backups.
-const membershipLevel = 3
-
 func membershipKinds() []*Kind {
 	const removed = "`weir cluster remove`; the server must exit with 77, and its machine joins again under a new id"
 	return []*Kind{
 		procedure(&Kind{
-			Name: "transfer", Family: Membership, Aim: follower, Missing: belowMembershipLevel,
+			Name: "transfer", Family: Membership, Aim: follower,
 			Does: "transfers leadership to a follower", How: "`weir cluster transfer`, until that follower leads",
 		}, func(ctx context.Context, env *Environment, targets []*cluster.Process, _ *rand.Rand) error {
 			return env.transfer(ctx, targets[0])
 		}),
 		procedure(&Kind{
-			Name: "join", Family: Membership, Needs: ControlsServers, Aim: spares, Missing: belowMembershipLevel,
+			Name: "join", Family: Membership, Needs: ControlsServers, Aim: spares,
 			Does: "grows the cluster to four or five voters, lets a new one lead, and shrinks it again",
 			How:  "`weir server --join` on spare machines, which must become voters; after `weir cluster remove` they must exit with 77",
 		}, grow),
 		procedure(&Kind{
-			Name: "remove-leader", Family: Membership, Needs: ControlsServers, Takes: ItsTargets, Aim: leader, Missing: belowMembershipLevel,
+			Name: "remove-leader", Family: Membership, Needs: ControlsServers, Takes: ItsTargets, Aim: leader,
 			Does: "removes the leader from the cluster", How: removed,
 		}, removeRunning),
 		procedure(&Kind{
-			Name: "remove-follower", Family: Membership, Needs: ControlsServers, Takes: ItsTargets, Aim: follower, Missing: belowMembershipLevel,
+			Name: "remove-follower", Family: Membership, Needs: ControlsServers, Takes: ItsTargets, Aim: follower,
 			Does: "removes a follower from the cluster", How: removed,
 		}, removeRunning),
 		procedure(&Kind{
-			Name: "replace", Family: Membership, Needs: ControlsServers, Takes: ItsTargets, Aim: server, Missing: belowMembershipLevel,
+			Name: "replace", Family: Membership, Needs: ControlsServers, Takes: ItsTargets, Aim: server,
 			Does: "replaces a dead server",
 			How:  "SIGKILL, `weir cluster remove`, and a new id joins; half of the time the old server first comes back and must exit with 77",
 		}, replace),
 		procedure(&Kind{
 			Name: "change-addresses", Family: Membership, Needs: ControlsServers, Takes: Majority, Aim: allServers,
-			Missing: func(env *Environment) string { return cmp.Or(withoutHosts(env), belowMembershipLevel(env)) },
+			Missing: withoutHosts,
 			Does:    "moves all servers to new IP addresses at once",
 			How:     "SIGKILL, and a restart with new `--peer` and `--servers` flags; the cluster must report the new addresses",
 		}, changeAddresses),
 	}
-}
-
-func belowMembershipLevel(env *Environment) string {
-	if env.Level < membershipLevel {
-		return fmt.Sprintf("it needs feature level %d, and the cluster is at level %d", membershipLevel, env.Level)
-	}
-	return ""
 }
 
 // spares selects as many spare machines as the cluster is to grow by.

@@ -22,7 +22,7 @@ var supersededLine = regexp.MustCompile(`GENERATION_TOO_OLD`)
 func recoveryKinds() []*Kind {
 	return []*Kind{
 		procedure(&Kind{
-			Name: "backup", Family: Recovery, Aim: leader, Missing: belowMembershipLevel,
+			Name: "backup", Family: Recovery, Aim: leader,
 			Does: "takes a backup under load",
 			How:  "`weir backup create` and `verify`; its index must be current, and its state hash that of a server",
 		}, func(ctx context.Context, env *Environment, _ []*cluster.Process, _ *rand.Rand) error {
@@ -31,13 +31,13 @@ func recoveryKinds() []*Kind {
 		}),
 		procedure(&Kind{
 			Name: "restore", Family: Recovery, Needs: ControlsServers | Rewinds, OptIn: true, Takes: Majority, Aim: allServers,
-			Missing: belowMembershipLevel,
+			Missing: duringUpgrade,
 			Does:    "takes a backup, destroys all servers 1 to 3 s later, and restores the backup",
 			How:     "`weir server restore FILE`, and the others join; the generation must rise, and the agents must register again",
 		}, restoreBackup),
 		procedure(&Kind{
 			Name: "quorum-loss", Family: Recovery, Needs: ControlsServers | Rewinds, OptIn: true, Takes: Majority, Aim: allServers,
-			Missing: belowMembershipLevel,
+			Missing: duringUpgrade,
 			Does:    "loses a majority of the servers, and recovers from the data directory of the survivor",
 			How:     "`weir server restore --from`; the old majority comes back and must exit with 75, then joins with empty directories",
 		}, loseQuorum),

@@ -32,9 +32,6 @@ func snapshotRejoin() *Kind {
 		// Log compaction decides how long the fault lasts.
 		Least: time.Millisecond, Most: time.Millisecond,
 		Missing: func(env *Environment) string {
-			if env.Release != "" {
-				return "release 0.1.0 cannot restart after it has installed a snapshot"
-			}
 			if env.KeepsLog {
 				return "this workload's checkers replay the whole Raft log, so its servers never compact it"
 			}

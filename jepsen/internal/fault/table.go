@@ -14,8 +14,8 @@ import (
 
 // LocalEnvironment returns an Environment without processes, for finding out which kinds this machine supports.
 func LocalEnvironment() *Environment {
-	s := &Environment{Cluster: &cluster.Cluster{}, Level: membershipLevel, TLS: hosts.Isolated()}
-	if err := release.First.Check(context.Background()); err != nil {
+	s := &Environment{Cluster: &cluster.Cluster{}, TLS: hosts.Isolated()}
+	if err := release.Newest.Check(context.Background()); err != nil {
 		s.NoRelease = err.Error()
 	}
 	if !hosts.Isolated() {

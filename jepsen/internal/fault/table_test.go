@@ -36,6 +36,6 @@ func TestFindAcceptsFamiliesAndPrefixes(t *testing.T) {
 	require.Len(t, kinds, len(again))
 	_, err = Find([]string{"kil"})
 	require.ErrorContains(t, err, "unknown fault")
-	_, _, err = Choose(&Environment{Level: 1}, []string{"corruption"})
-	require.ErrorContains(t, err, "needs feature level 3")
+	_, _, err = Choose(&Environment{Release: "weir"}, []string{"restore"})
+	require.ErrorContains(t, err, "would raise the feature level")
 }

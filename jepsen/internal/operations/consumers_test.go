@@ -47,11 +47,11 @@ type consumers struct {
 }
 
 // withReleasedConsumer is withRelease for a consumer. The child process inherits the one that its parent has built.
-func withReleasedConsumer(t *testing.T, from release.Release) string {
+func withReleasedConsumer(t *testing.T) string {
 	binary := os.Getenv(releasedConsumerVar)
-	if from.Level >= cursorLevel && os.Getenv(workDirVar) == "" {
+	if os.Getenv(workDirVar) == "" {
 		binary = filepath.Join(t.TempDir(), "consumer")
-		require.NoError(t, from.BuildProgram(t.Context(), shardworker.Dir, "./"+shardworker.Dir+"/run", binary))
+		require.NoError(t, release.Newest.BuildProgram(t.Context(), shardworker.Dir, "./"+shardworker.Dir+"/run", binary))
 	}
 	return releasedConsumerVar + "=" + binary
 }

@@ -36,39 +36,33 @@ const (
 
 var groupWorkers = []string{"g1", "g2"}
 
-// shardGroup is a group whose workers are `weir run`, so that they can be of any release that has groups.
+// shardGroup is a group whose workers are `weir run`, so that they can be of either version. One more has the previous release's
+// Python package.
 type shardGroup struct {
 	c       *testCluster
 	count   int
 	workers map[string]*process.Process
-	// resizable is set if the release can resize groups. The group then also has a worker with that release's Python package.
-	resizable bool
 }
 
-func (c *testCluster) startGroup(from release.Release, binary string) *shardGroup {
-	g := &shardGroup{c: c, count: keyCount, workers: map[string]*process.Process{}, resizable: from.Level >= resizeLevel}
+func (c *testCluster) startGroup(binary string) *shardGroup {
+	g := &shardGroup{c: c, count: keyCount, workers: map[string]*process.Process{}}
 	for _, name := range groupWorkers {
 		g.startWorker(name, binary)
 	}
-	if g.resizable {
-		g.startPython(from)
-	}
+	g.startPython()
 	g.verify()
 	return g
 }
 
 func (g *shardGroup) startWorker(name, binary string) {
-	command := []string{binary, "run", groupName, "--shards", strconv.Itoa(keyCount), "--name", name, "--servers", g.servers()}
-	if g.resizable {
-		command = append(command, "--resizable")
-	}
+	command := []string{binary, "run", groupName, "--shards", strconv.Itoa(keyCount), "--name", name, "--servers", g.servers(), "--resizable"}
 	g.launch(name, append(command, "--", "sh", "-c", shardScript))
 }
 
 // startPython starts the worker that is never replaced. It gets the even keys, whatever the count, because new shards inherit pins.
-func (g *shardGroup) startPython(from release.Release) {
+func (g *shardGroup) startPython() {
 	t := g.c.t
-	command, err := python.ReleasedCommand(t.Context(), from, workPath(), "jepsen/internal/operations/testdata/keyworker.py")
+	command, err := python.ReleasedCommand(t.Context(), release.Newest, workPath(), "jepsen/internal/operations/testdata/keyworker.py")
 	require.NoError(t, err)
 	g.launch(pythonWorker, append(command, groupName, pythonWorker, g.servers(), strconv.Itoa(keyCount)))
 	for key := 0; key < keyCount; key += 2 {
@@ -118,7 +112,7 @@ func (g *shardGroup) verify() (handoffs int) {
 			lines = g.tokens(key)
 			shard := g.shardOf(ctx, t, key)
 			require.Contains(t, lines[before:], strconv.FormatUint(shard.GetToken(), 10), "new work for key %d", key)
-			if g.resizable && key%2 == 0 {
+			if key%2 == 0 {
 				require.Equal(t, groupName+"/"+pythonWorker, shard.GetNode())
 			}
 		})

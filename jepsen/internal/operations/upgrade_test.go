@@ -14,34 +14,20 @@ import (
 	"github.com/weir-project/weir/jepsen/internal/release"
 )
 
-const (
-	// groupsLevel is the feature level from which a cluster has shard groups.
-	groupsLevel = 4
-	// resizeLevel is that of the first release with resizing and a Python package.
-	resizeLevel = 5
-	// cursorLevel is that of the first release with cursors and failsafe mode.
-	cursorLevel = 6
-	// rolloutRate is the number of moves requested each second. It keeps operators in flight during every restart. The full load
-	// would saturate a slow machine, where the test would then take many times as long and have as many more verdicts to verify.
-	rolloutRate = 50
-)
+// rolloutRate is the number of moves requested each second. It keeps operators in flight during every restart. The full load
+// would saturate a slow machine, where the test would then take many times as long and have as many more verdicts to verify.
+const rolloutRate = 50
 
 func TestRollingUpgrade(t *testing.T) {
-	for _, from := range release.All {
-		t.Run(from.Version, func(t *testing.T) {
-			isolated(t, func(t *testing.T) { rollingUpgrade(t, from) }, withRelease(t, from), withReleasedConsumer(t, from))
-		})
-	}
+	isolated(t, rollingUpgrade, withRelease(t, release.Newest), withReleasedConsumer(t))
 }
 
 // rollout is a cluster with running work, whose processes change their binaries one at a time.
 type rollout struct {
 	*testCluster
-	feed *fileFeed
-	load *load
-	// group is nil if the release has no shard groups.
-	group *shardGroup
-	// consumers is nil if the release has no cursors.
+	feed      *fileFeed
+	load      *load
+	group     *shardGroup
 	consumers *consumers
 	// level is the release's feature level, which the cluster must keep.
 	level uint32
@@ -49,21 +35,16 @@ type rollout struct {
 	swaps, leaderChanges, kills, resizes int
 }
 
-// rollingUpgrade upgrades a release, rolls it back, upgrades it again and only then raises the feature level.
-func rollingUpgrade(t *testing.T, from release.Release) {
+// rollingUpgrade upgrades the previous release, rolls it back, upgrades it again and only then raises the feature level.
+func rollingUpgrade(t *testing.T) {
 	previous, current := os.Getenv(releaseVar), os.Getenv(binaryVar)
-	r := &rollout{testCluster: startCluster(t, nil, previous), level: from.Level}
+	r := &rollout{testCluster: startCluster(t, nil, previous), level: release.Newest.Level}
 	eventually(t, func(ctx context.Context, t *assert.CollectT) { // a new cluster raises its level shortly after its start
 		status, err := r.api.Status(ctx, false, nil)
 		require.NoError(t, err)
 		require.Equal(t, r.level, status.GetLevel())
 	})
-	if r.level >= groupsLevel {
-		r.group = r.startGroup(from, previous)
-	}
-	if r.level >= cursorLevel {
-		r.consumers = r.startConsumers()
-	}
+	r.group, r.consumers = r.startGroup(previous), r.startConsumers()
 	r.startWorkers()
 	r.feed, r.load = r.startFileFeed(), r.startLoad(rolloutRate, 2*rolloutRate, 1, workers)
 	r.resizeGroup()
@@ -71,7 +52,7 @@ func rollingUpgrade(t *testing.T, from release.Release) {
 
 	for i, binary := range []string{current, previous, current} {
 		r.swapServers(binary)
-		if r.consumers != nil && i < 2 { // once with old workers and new servers, and once the other way round
+		if i < 2 { // once with old workers and new servers, and once the other way round
 			r.consumers.surviveOutage()
 		}
 		r.resizeGroup() // the nodes still run the other version, and the next servers must continue from this resize
@@ -90,15 +71,9 @@ func rollingUpgrade(t *testing.T, from release.Release) {
 	count(t, "binaries swapped", r.swaps, 15)
 	count(t, "leader changes", r.leaderChanges, 4)
 	count(t, "leaders killed with SIGKILL", r.kills, 1)
-	if r.group != nil {
-		count(t, "handoffs of keys", r.group.verify(), 3*keyCount)
-	}
-	if r.level >= resizeLevel {
-		count(t, "resizes", r.resizes, 5)
-	}
-	if r.consumers != nil {
-		count(t, "events handled exactly once", r.consumers.finish(), 100)
-	}
+	count(t, "handoffs of keys", r.group.verify(), 3*keyCount)
+	count(t, "resizes", r.resizes, 5)
+	count(t, "events handled exactly once", r.consumers.finish(), 100)
 }
 
 // swapServers begins with the leader.
@@ -148,32 +123,20 @@ func (r *rollout) swapNodes(binary string) {
 		r.awaitAgents()
 		r.swaps++
 	}
-	if r.group != nil {
-		r.group.swapWorkers(binary)
-	}
-	if r.consumers != nil {
-		r.consumers.swapWorkers(binary)
-	}
+	r.group.swapWorkers(binary)
+	r.consumers.swapWorkers(binary)
 }
 
 func (r *rollout) resizeGroup() {
-	if r.level >= resizeLevel {
-		r.group.resize()
-		r.resizes++
-	}
-	if r.consumers != nil {
-		r.consumers.resize(r.group.count)
-	}
+	r.group.resize()
+	r.resizes++
+	r.consumers.resize(r.group.count)
 }
 
 func (r *rollout) verifyWork() {
 	r.feed.verify()
-	if r.group != nil {
-		r.group.verify()
-	}
-	if r.consumers != nil {
-		r.consumers.verify()
-	}
+	r.group.verify()
+	r.consumers.verify()
 }
 
 // highestLevel returns the highest feature level that any server supports. It is the release's own as long as the current build

@@ -24,15 +24,6 @@ const serverName = "server.weir"
 // Authority is a certificate authority.
 type Authority struct{ binary, dir string }
 
-// Supported reports whether a build of weir has the tls command.
-func Supported(ctx context.Context, binary string) (bool, error) {
-	out, err := exec.CommandContext(ctx, binary, "server", "--help").CombinedOutput()
-	if err != nil {
-		return false, fmt.Errorf("%s server --help: %w: %s", binary, err, out)
-	}
-	return bytes.Contains(out, []byte("--tls-ca")), nil
-}
-
 // NewAuthority creates a CA in a new subdirectory of parent.
 func NewAuthority(ctx context.Context, binary, parent string) (*Authority, error) {
 	dir, err := os.MkdirTemp(parent, "ca-")

@@ -39,10 +39,13 @@ var All = []Release{
 // First is the oldest release. It supports only feature level 1 and wal2json, and has no TLS.
 var First = All[0]
 
+// Newest is the last release, and the only one from which a rolling upgrade starts.
+var Newest = All[len(All)-1]
+
 // Find returns the release with a version number, or the last one for "newest".
 func Find(version string) (Release, error) {
 	if version == "newest" {
-		return All[len(All)-1], nil
+		return Newest, nil
 	}
 	for _, r := range All {
 		if r.Version == version {

@@ -14,6 +14,7 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 	"github.com/weir-project/weir/jepsen/internal/fault"
 	"github.com/weir-project/weir/jepsen/internal/jsonfile"
+	"github.com/weir-project/weir/jepsen/internal/release"
 	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
@@ -128,23 +129,21 @@ func compose(ctx context.Context, o *Options, w *Workload) (err error) {
 	return c.summary.finish(o)
 }
 
-// initialLevel returns the feature level, which a new cluster raises shortly after it starts to serve. Release 0.1.0 stays at
-// level 1, so the wait is bounded.
-func (c *composed) initialLevel(ctx context.Context) (uint32, error) {
-	for deadline := time.Now().Add(10 * time.Second); ; sleep.For(ctx, 50*time.Millisecond) {
+// awaitLevel waits until the new cluster has raised its feature level to at least that of the previous release. The servers of that
+// release already respond before they have done so.
+func (c *composed) awaitLevel(ctx context.Context) error {
+	return eventually(ctx, 30*time.Second, func() error {
 		status, err := c.admin.Status(ctx, false, nil)
-		if err != nil {
-			return 0, fmt.Errorf("read the feature level: %w", err)
+		if err == nil && status.GetLevel() < release.Newest.Level {
+			return fmt.Errorf("the new cluster is still at feature level %d", status.GetLevel())
 		}
-		if status.GetLevel() > 1 || c.deployed.release != "" || time.Now().After(deadline) {
-			return status.GetLevel(), nil
-		}
-	}
+		return err
+	})
 }
 
 // chooseFaults builds the faults' environment and selects the kinds that are available in it.
 func (c *composed) chooseFaults(ctx context.Context) error {
-	level, err := c.initialLevel(ctx)
+	err := c.awaitLevel(ctx)
 	if err != nil {
 		return err
 	}
@@ -152,7 +151,7 @@ func (c *composed) chooseFaults(ctx context.Context) error {
 	c.leaders.poll(ctx)
 	c.faultEnv = &fault.Environment{
 		Cluster: c.cluster, Net: c.net, Disks: c.deployed.disks, Admin: c.admin, Leader: c.leaders.leader, InContact: c.leaders.inContact,
-		Lease: c.Lease, Heartbeat: c.Heartbeat, KeepsLog: c.deployed.keepsLog, Forbids: c.workload.Forbids, Level: level,
+		Lease: c.Lease, Heartbeat: c.Heartbeat, KeepsLog: c.deployed.keepsLog, Forbids: c.workload.Forbids,
 		TLS: c.cluster.TLS(), Release: c.deployed.release, NoRelease: c.deployed.noRelease, Dial: c.dialControl, Restored: c.Observer.restored,
 	}
 	if c.net != nil {

@@ -10,7 +10,6 @@ import (
 	"github.com/weir-project/weir/jepsen/disk"
 	"github.com/weir-project/weir/jepsen/internal/fault"
 	"github.com/weir-project/weir/jepsen/internal/hosts"
-	"github.com/weir-project/weir/jepsen/internal/pki"
 	"github.com/weir-project/weir/jepsen/internal/release"
 )
 
@@ -46,13 +45,10 @@ func (d *deployment) configure(ctx context.Context, o *Options, w *Workload, cfg
 		d.plaintext, cfg.Disks = "the workload is scripted", cfg.Disks && cluster.CanMount(ctx, cfg.Dir)
 		return nil
 	}
-	if err := d.choose(ctx, o, w, cfg.Binary); err != nil {
+	if err := d.choose(ctx, o, w); err != nil {
 		return err
 	}
 	cfg.ServerBinary = d.release
-	if d.release != "" {
-		keepLog(cfg) // the release cannot restart after it has installed a snapshot
-	}
 	cfg.TLS, d.keepsLog = d.plaintext == "", cfg.TrailingLogs == wholeLogLength
 	if !hosts.Isolated() {
 		return nil
@@ -72,22 +68,14 @@ func (d *deployment) configure(ctx context.Context, o *Options, w *Workload, cfg
 	return d.disks.make(ctx, cfg)
 }
 
-// choose decides between TLS and plaintext, and whether the servers start with the release.
-func (d *deployment) choose(ctx context.Context, o *Options, w *Workload, binary string) error {
+// choose decides between TLS and plaintext, and whether the servers start with the previous release.
+func (d *deployment) choose(ctx context.Context, o *Options, w *Workload) error {
 	kinds, err := fault.Find(o.faultNames())
 	if err != nil {
 		return err
 	}
-	hasTLS, err := pki.Supported(ctx, binary)
-	if err != nil {
-		return err
-	}
-	if !hasTLS {
-		d.plaintext, d.noRelease = "the build under test has no TLS", "the build under test predates rolling upgrades"
-		return nil
-	}
 	if slices.ContainsFunc(kinds, func(k *fault.Kind) bool { return k.Family == fault.Versions && w.Allows(k) }) {
-		d.release, err = release.First.Build(ctx)
+		d.release, err = release.Newest.Build(ctx)
 		if errors.Is(err, release.ErrNoHistory) {
 			d.noRelease = err.Error()
 		} else if err != nil {
@@ -97,8 +85,6 @@ func (d *deployment) choose(ctx context.Context, o *Options, w *Workload, binary
 	switch {
 	case o.Plaintext:
 		d.plaintext = "--plaintext is set"
-	case d.release != "":
-		d.plaintext = "the servers start with release " + release.First.Version
 	case !hosts.Isolated():
 		d.plaintext = "there are no network namespaces"
 	}

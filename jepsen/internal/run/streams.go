@@ -48,10 +48,6 @@ type streamWatcher struct {
 // startStreams starts a watcher pinned to each server, one that keeps changing servers, and one that uses the Go client.
 func (env *Environment) startStreams(ctx context.Context, state func(*weirv1.Change) string) (*streams, error) {
 	first, err := weirv1.NewOverviewClient(env.admin).ListOwnership(ctx, &weirv1.ListOwnershipRequest{PageSize: 1})
-	if status.Code(errors.Unwrap(err)) == codes.Unimplemented {
-		env.summary.note("skipped: watch streams: the servers start with release 0.1.0, which lacks them")
-		return &streams{Environment: env}, nil
-	}
 	if err != nil {
 		return nil, fmt.Errorf("list before watching: %w", err)
 	}
@@ -90,9 +86,6 @@ func (env *Environment) startStreams(ctx context.Context, state func(*weirv1.Cha
 
 // finish lets every watcher reach the current index, and saves what they received.
 func (s *streams) finish(ctx context.Context) error {
-	if len(s.watchers) == 0 {
-		return nil
-	}
 	var index uint64
 	err := eventually(ctx, 30*time.Second, func() error {
 		if index == 0 {

@@ -64,9 +64,6 @@ func (p *progress) add(b *report.Brief) {
 	for _, count := range b.Summary.Counts {
 		p.rare[count.Name] += count.Have
 	}
-	if b.Setting.Release != "" && p.hits[name] == nil {
-		return // a run with upgrades has fewer kinds available, so it must not define the workload's list
-	}
 	if p.hits[name] == nil {
 		p.hits[name] = map[string]int{}
 	}
@@ -107,9 +104,6 @@ func (c *Config) next(p *progress) plan {
 	next.aged = (c.Seed+uint64(slices.Index(c.Workloads, next.workload)+p.runsOf[next.workload]))%2 == 0
 	provoking := p.provoking(next.workload)
 	next.required = c.nextProcedures(p, next.workload, len(provoking) > 0)
-	if anyKind(next.required, func(k *fault.Kind) bool { return k.Family == fault.Versions }) {
-		next.aged = false // release 0.1.0 has known bugs in aged clusters
-	}
 	var kinds []string
 	for kind := range p.hits[next.workload] {
 		if !anyKind([]string{kind}, func(k *fault.Kind) bool { return k.OptIn }) {
