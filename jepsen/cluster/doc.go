@@ -3,5 +3,5 @@
 //
 // It signals only processes that it started. The kernel kills them when the harness dies.
 //
-// This package is part of Weir's test harness and is not meant for users. It is importable for compatibility only.
+// This package is part of Weir's test harness and is not meant for users.
 package cluster

@@ -10,5 +10,5 @@
 // Tests call [New] for an empty database on a shared server. Programs call [Start]. The package does not depend on the
 // product, so any test of the full tier may import it.
 //
-// This package is part of Weir's test harness and is not meant for users. It is importable for compatibility only.
+// This package is part of Weir's test harness and is not meant for users.
 package database

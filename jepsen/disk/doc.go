@@ -3,5 +3,5 @@
 // A disk is XFS on a loop device, and is released with the harness's mount namespace. Only synced data survives
 // [Disk.CutPower]. [Disk.Restore] recovers from a power failure, and [Disk.Heal] from the other faults.
 //
-// This package is part of Weir's test harness and is not meant for users. It is importable for compatibility only.
+// This package is part of Weir's test harness and is not meant for users.
 package disk

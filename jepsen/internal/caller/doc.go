@@ -5,6 +5,4 @@
 //
 // All attempts of an operation carry the same request id and time. Once an attempt was sent and returned no verdict, the
 // operation is never reported as not proposed.
-//
-// This package is part of Weir's test harness and is not meant for users. It is importable for compatibility only.
 package caller

@@ -6,6 +6,4 @@
 //
 // Unless stated otherwise, times are CLOCK_BOOTTIME in nanoseconds, which all processes of a run share. The names of checks and
 // figures are stored in summary.json, and keep their wording.
-//
-// This package is part of Weir's test harness and is not meant for users. It is importable for compatibility only.
 package checker

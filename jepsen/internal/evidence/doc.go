@@ -3,6 +3,4 @@
 // An agent that runs with --ledger appends a JSON line for each transition of its gate, each sink call and each step through a
 // barrier. A call has two lines: an attempt before it and an outcome after it, so a crash leaves an attempt alone. A sink whose
 // URI has ledger=true records each accepted call in the table weir_ledger, in the transaction of the call itself.
-//
-// This package is part of Weir's test harness and is not meant for users. It is importable for compatibility only.
 package evidence

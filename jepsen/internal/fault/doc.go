@@ -9,6 +9,4 @@
 //
 // Every injected fault is healed before [Scheduler.Run] returns and produces one [Record]. Quorum is preserved unless the kind
 // takes a [Majority].
-//
-// This package is part of Weir's test harness and is not meant for users. It is importable for compatibility only.
 package fault

@@ -8,6 +8,4 @@
 // addresses.
 //
 // All resources live in the harness's namespaces (see [Isolate]) and are released even if it is killed.
-//
-// This package is part of Weir's test harness and is not meant for users. It is importable for compatibility only.
 package hosts

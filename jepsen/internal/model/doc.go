@@ -4,6 +4,4 @@
 // It follows the documented rules and shares only the output format of `weir log show` with Weir. It tracks nodes,
 // dispatchers, placements and operators, but not positions, barriers or watermarks. An unsupported command is an error. For
 // simplicity it uses plain maps and linear searches.
-//
-// This package is part of Weir's test harness and is not meant for users. It is importable for compatibility only.
 package model

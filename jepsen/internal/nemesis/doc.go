@@ -2,6 +2,4 @@
 //
 // Each plan converts minimum counts into a [fault.Quota]: [Killer] for the workload kills, [AgentFaultPlan] for fence-faults,
 // and [ReplicationFaultPlan] for pg-e2e. Package fault implements the faults and fills the quota.
-//
-// This package is part of Weir's test harness and is not meant for users. It is importable for compatibility only.
 package nemesis

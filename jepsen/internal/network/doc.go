@@ -4,6 +4,4 @@
 // Servers advertise the proxy's addresses, so even connections that follow a leader hint pass through it. The kernel's socket
 // table identifies the agent behind a connection. During a partition, connections are accepted and stay open but carry nothing.
 // Buffered data is delivered after healing.
-//
-// This package is part of Weir's test harness and is not meant for users. It is importable for compatibility only.
 package network

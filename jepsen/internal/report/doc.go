@@ -3,6 +3,4 @@
 //
 // Fine detail is aggregated rather than dropped, which keeps a page to a few megabytes. Around a violation, every call and
 // operation is kept.
-//
-// This package is part of Weir's test harness and is not meant for users. It is importable for compatibility only.
 package report

@@ -5,6 +5,4 @@
 // repeats it, and leaves no process running.
 //
 // Start with [Workload], which defines a load and its checkers, and with compose.go, which has the steps of a run.
-//
-// This package is part of Weir's test harness and is not meant for users. It is importable for compatibility only.
 package run

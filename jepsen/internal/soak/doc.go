@@ -2,6 +2,4 @@
 //
 // Its only state is the run directories, so an interrupted soak resumes. A failed run keeps its whole directory. A
 // successful one keeps its settings, summary, fault log and report. Only a run's own checkers decide whether it passed.
-//
-// This package is part of Weir's test harness and is not meant for users. It is importable for compatibility only.
 package soak
