@@ -57,7 +57,6 @@ type program struct {
 		Directory string `arg:"" type:"existingdir"`
 	} `cmd:"" hidden:""`
 
-	Kills     struct{} `cmd:"" help:"Kill leaders, followers and owners under admission and write load."`
 	AdmitRace struct{} `cmd:"" help:"Race Add against Move for one absent dispatcher through two servers."`
 	Failover  struct {
 		Trials int `help:"Trials per failure mode. Default: 50, or 3 with --short."`
@@ -166,7 +165,7 @@ func (p *program) perform(ctx context.Context, command string, options *run.Opti
 		return p.Rerun.run(p.Binary)
 	}
 	named := map[string]func(context.Context, *run.Options) error{
-		"kills": run.Kills, "admit-race": run.AdmitRace, "failover": run.Failover, "pg-e2e": run.Postgres, "replay": run.Replay,
+		"admit-race": run.AdmitRace, "failover": run.Failover, "pg-e2e": run.Postgres, "replay": run.Replay,
 		"fence-faults": run.FenceFaults, "lockout": run.Lockout, "shard-faults": run.ShardFaults, "bad-worker": run.BadWorker,
 		"shard-resize": run.ShardResize, "shard-failsafe": run.ShardFailsafe,
 	}

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -56,11 +57,12 @@ func Read(dir string) (*Run, error) {
 	steps := []error{
 		readJSON(r.path("run.json"), &r.Setting), readJSON(r.path("operators.json"), &r.Operators),
 		readLines(r.path("states.jsonl"), &r.States), readLines(r.path("owners.jsonl"), &r.Tenancies),
-		r.readFaults(),
+		readLines(r.path("faults.jsonl"), &r.Faults),
 	}
 	if err := errors.Join(steps...); err != nil {
 		return nil, err
 	}
+	slices.SortStableFunc(r.Faults, func(a, b fault.Record) int { return cmp.Compare(a.Begun, b.Begun) })
 	r.Operations, err = history.Read(r.path("history.jsonl"))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err

@@ -104,7 +104,7 @@ func readBrief(dir string) (*Brief, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := errors.Join(readJSON(r.path("run.json"), &r.Setting), r.readFaults()); err != nil {
+	if err := errors.Join(readJSON(r.path("run.json"), &r.Setting), readLines(r.path("faults.jsonl"), &r.Faults)); err != nil {
 		return nil, err
 	}
 	_, err = os.Stat(r.path(PageName))

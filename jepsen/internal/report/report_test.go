@@ -13,10 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/jepsen/internal/checker"
-	"github.com/weir-project/weir/jepsen/internal/fault"
-	"github.com/weir-project/weir/jepsen/internal/nemesis"
 	"github.com/weir-project/weir/jepsen/internal/report"
-	"github.com/weir-project/weir/jepsen/internal/run"
 )
 
 // written renders one or more runs. Set WEIR_PAGES to a directory to keep the pages.
@@ -110,25 +107,6 @@ func TestASavedRunRendersTheSamePage(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, written(t, r) == string(page), //nolint:testifylint // the difference of two pages cannot be printed
 		"the page of the saved run differs from that of the original")
-}
-
-func TestNemesisLogIsDrawn(t *testing.T) {
-	dir := t.TempDir()
-	raw, err := json.Marshal(&run.Summary{Run: "kills", Rerun: "go run ./jepsen/cmd/jepsen kills"})
-	require.NoError(t, err)
-	require.NoError(t, os.WriteFile(filepath.Join(dir, run.SummaryFile), raw, 0o600))
-	lines(t, dir, "nemesis.jsonl", []any{
-		nemesis.Kill{N: 1, Class: nemesis.Leader, Victim: "s2", Signalled: 100, Gone: 110, Restarted: 200, Operations: 3},
-		nemesis.AgentFault{N: 2, Kind: nemesis.Edge, Victim: "n1", Way: "both ways", Cut: 300, Healed: 500, Stopped: 400, Resumed: 450},
-	})
-	r, err := report.Read(dir)
-	require.NoError(t, err)
-	require.Len(t, r.Faults, 3)
-	require.Equal(t, []string{"kill", "cut", "stop"}, []string{r.Faults[0].Kind, r.Faults[1].Kind, r.Faults[2].Kind})
-	require.Equal(t, fault.Network, r.Faults[1].Family)
-	require.EqualValues(t, 100, r.Begin)
-	require.EqualValues(t, 500, r.End)
-	written(t, r)
 }
 
 func TestRunTextIsEscaped(t *testing.T) {

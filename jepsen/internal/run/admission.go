@@ -68,7 +68,7 @@ func (w *contest) Prepare(ctx context.Context) error {
 	if err := w.create(ctx, &feed{name: contestFeed, tables: changelog.SmallTables("first", 1)}); err != nil {
 		return err
 	}
-	w.clients, err = w.newClients(clientMix{Roaming: 18, Batching: 6, Pinned: 2})
+	w.clients, err = w.newClients(clientMix{Roaming: 18, GoClients: 4, Batching: 6, Pinned: 2})
 	if err != nil {
 		return err
 	}
@@ -188,12 +188,15 @@ func (w *contest) read(ctx context.Context, reader *caller.Caller) {
 	}
 }
 
-// Settle waits until no operator runs.
+// Settle waits until no operator runs, and checks that the verdicts have outlasted the faults.
 func (w *contest) Settle(ctx context.Context) error {
 	if err := w.awaitServing(ctx, 30*time.Second); err != nil {
 		w.summary.violate("the cluster did not serve within 30 s of the last fault: %v", err)
 	}
-	return w.awaitConvergence(ctx, nil)
+	if err := w.awaitConvergence(ctx, nil); err != nil {
+		return err
+	}
+	return w.checkDurableSample(ctx)
 }
 
 // Collect saves the watch streams. The log is read when the servers have stopped.

@@ -39,13 +39,8 @@ func newEnvironment(ctx context.Context, h *harness, net *hosts.Net) (*Environme
 		s.Heartbeat = 250 * time.Millisecond
 	}
 	s.Board = workload.NewClusterView(s.agents())
-	s.Observer, err = newObserver(h, s.Board, map[string]workload.Group{})
+	s.Observer, err = newObserver(h, s.Board)
 	return s, err
-}
-
-// Group assigns a changefeed to a workload group. It must be called before the load begins.
-func (env *Environment) Group(changefeed string, g workload.Group) {
-	env.Observer.groups[changefeed] = g
 }
 
 // Reach exposes a server of the harness, usually a database, to the agents and returns the URL for them. That traffic

@@ -140,7 +140,7 @@ func (f *failover) prepare(ctx context.Context) (*changelog.Writer, error) {
 	if err := log.Touch(); err != nil {
 		return nil, err
 	}
-	f.observer, err = newObserver(f.harness, workload.NewClusterView(nil), nil)
+	f.observer, err = newObserver(f.harness, workload.NewClusterView(nil))
 	if err != nil {
 		return nil, err
 	}

@@ -16,7 +16,6 @@ import (
 // feed is a change log, the changefeed that replicates it, and the sink.
 type feed struct {
 	name   string
-	group  workload.Group
 	tables []changelog.Table
 	rate   int // rows a second
 	// syncPointEvery is the sync point interval, or 0 for none.

@@ -18,11 +18,14 @@ import (
 	"github.com/weir-project/weir/jepsen/internal/checker"
 	"github.com/weir-project/weir/jepsen/internal/evidence"
 	"github.com/weir-project/weir/jepsen/internal/fault"
-	"github.com/weir-project/weir/jepsen/internal/nemesis"
+	"github.com/weir-project/weir/jepsen/internal/network"
 )
 
 // nearby is the tolerance for a fault to count as hitting a lease expiry.
 const nearby = 5 * time.Millisecond
+
+// pauseAgent is the only fault of this workload's quota that does not partition its target.
+const pauseAgent = "pause-agent"
 
 // FenceFaults partitions and pauses agents around their lease expiry while they write to each kind of database. It checks
 // that owners never overlap and that no database accepts a stale write. A control run then uses a build whose gate stays open:
@@ -81,7 +84,7 @@ type fenceFaults struct {
 	load    []task
 	// unbalanced suspends rebalancing.
 	unbalanced atomic.Bool
-	faults     []nemesis.AgentFault
+	faults     []fault.Record
 	takeovers  []takeover
 }
 
@@ -193,24 +196,41 @@ func (f *fenceFaults) rebalance(ctx context.Context, r *rand.Rand) {
 	}
 }
 
+// agentFaults has a count for each kind of fault.
+type agentFaults struct{ partitions, pauses, pausesAtExpiry int }
+
 // want returns the minimum counts of faults.
-func (f *fenceFaults) want() map[nemesis.Kind]int {
+func (f *fenceFaults) want() agentFaults {
 	o := f.options
 	if f.control {
-		return map[nemesis.Kind]int{nemesis.Cut: sized(o, 50, 6), nemesis.Stop: sized(o, 40, 4)}
+		return agentFaults{partitions: sized(o, 50, 6), pauses: sized(o, 40, 4)}
 	}
-	return map[nemesis.Kind]int{nemesis.Cut: sized(o, 200, 7), nemesis.Stop: sized(o, 200, 6), nemesis.Edge: sized(o, 60, 3)}
+	return agentFaults{partitions: sized(o, 200, 7), pauses: sized(o, 200, 6), pausesAtExpiry: sized(o, 60, 3)}
 }
 
-func (f *fenceFaults) inject(ctx context.Context, faults *fault.Scheduler) (err error) {
-	q, timeout := (&nemesis.AgentFaultPlan{Want: f.want(), Together: 3, Lease: f.Lease, Ready: f.working}).Quota(), 25*time.Minute
+// quota returns the schedule. Partitions and pauses last 0.1 to 3 leases, and count only if they hit a sink call. A pause at the expiry
+// is timed by the lease of a partitioned agent instead, and always counts.
+func (f *fenceFaults) quota() *fault.Quota {
+	want := f.want()
+	partition := fault.RelayPartition(network.Both, network.Both, network.Both, network.ToServers, network.ToAgent)
+	q := &fault.Quota{Concurrency: 3, PauseMax: 20 * time.Millisecond, Ready: f.working, Goals: []fault.Goal{
+		{Kind: partition.WithDuration(f.Lease/10, 3*f.Lease), Count: want.partitions},
+		{Kind: fault.Named(pauseAgent).WithDuration(f.Lease/10, 3*f.Lease), Count: want.pauses},
+		{Kind: fault.Named("pause-edge").WithDuration(f.Lease, 4*f.Lease), Count: want.pausesAtExpiry, CountMisses: true},
+	}}
+	q.Goals = slices.DeleteFunc(q.Goals, func(g fault.Goal) bool { return g.Count == 0 })
+	return q
+}
+
+func (f *fenceFaults) inject(ctx context.Context, faults *fault.Scheduler) error {
+	q, timeout := f.quota(), 25*time.Minute
 	if f.control {
 		q.More, timeout = f.lacksRejection, 10*time.Minute
 	}
-	records, ok := f.fill(ctx, faults, q, sized(f.options, timeout, 3*time.Minute))
-	f.faults, err = saveNemesisLog(f.Environment, records, nemesis.AgentFaultOf)
-	if err != nil || !ok || f.control {
-		return err
+	var ok bool
+	f.faults, ok = f.fill(ctx, faults, q, sized(f.options, timeout, 3*time.Minute))
+	if !ok || f.control {
+		return nil
 	}
 	return f.runScenarios(ctx, faults)
 }
@@ -257,14 +277,18 @@ func (f *fenceFaults) verify(ctx context.Context, agents *evidence.Agents) error
 // checkLeases checks that long partitions closed the gate, and that enough pauses hit a lease expiry.
 func (f *fenceFaults) checkLeases(agents *evidence.Agents) {
 	near := 0.0
-	for _, t := range f.faults {
-		if lasted := time.Duration(t.Healed - t.Cut); lasted > f.Lease+f.Heartbeat && checker.OpenThroughout(agents, t.Victim, t.Cut, t.Healed) {
-			f.summary.violate("fault %d: the gate of %s stayed open during a partition of %v", t.N, t.Victim, lasted)
+	for i := range f.faults {
+		r := &f.faults[i]
+		agent, lasted, pauseEdges := r.Targets[0], time.Duration(r.Mended-r.Injected), r.Instants
+		if r.Kind == pauseAgent {
+			pauseEdges = []int64{r.Injected, r.Mended}
+		} else if lasted > f.Lease+f.Heartbeat && checker.OpenThroughout(agents, agent, r.Injected, r.Mended) {
+			f.summary.violate("fault %d: the gate of %s stayed open during a partition of %v", r.N, agent, lasted)
 		}
-		if checker.NearLeaseEnd(agents, t.Victim, t.Stopped, nearby) || checker.NearLeaseEnd(agents, t.Victim, t.Resumed, nearby) {
+		if slices.ContainsFunc(pauseEdges, func(at int64) bool { return checker.NearLeaseEnd(agents, agent, at, nearby) }) {
 			near++
 		}
 	}
-	minimum := max(1, f.want()[nemesis.Edge]/4)
+	minimum := max(1, f.want().pausesAtExpiry/4)
 	f.summary.count(fmt.Sprintf("pauses that began or ended within %v of a lease expiry", nearby), near, float64(minimum))
 }

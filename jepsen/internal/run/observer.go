@@ -25,8 +25,6 @@ type observer struct {
 	harness *harness
 	links   *caller.Links
 	view    *workload.ClusterView
-	// groups maps changefeeds to their workload groups.
-	groups map[string]workload.Group
 
 	mu        sync.Mutex
 	operators map[uint64]checker.Operator
@@ -51,13 +49,13 @@ func (o *observer) timeline() history.Restores {
 // position maps a log index that was just observed to its position.
 func (o *observer) position(index uint64) uint64 { return o.timeline().Position(history.Now(), index) }
 
-func newObserver(h *harness, view *workload.ClusterView, groups map[string]workload.Group) (*observer, error) {
+func newObserver(h *harness, view *workload.ClusterView) (*observer, error) {
 	links, err := h.controlLinks()
 	if err != nil {
 		return nil, err
 	}
 	return &observer{
-		harness: h, links: links, view: view, groups: groups, operators: map[uint64]checker.Operator{},
+		harness: h, links: links, view: view, operators: map[uint64]checker.Operator{},
 		leaders: map[string]int{},
 	}, nil
 }
@@ -103,7 +101,7 @@ func (o *observer) pollDispatchers(ctx context.Context) error {
 	}
 	var known []workload.DispatcherInfo
 	for _, d := range list {
-		known = append(known, workload.DispatcherInfo{ID: d.GetId(), Group: o.groups[d.GetChangefeed()], Table: d.GetTable(), Owner: d.GetNode()})
+		known = append(known, workload.DispatcherInfo{ID: d.GetId(), Owner: d.GetNode()})
 	}
 	o.view.SetDispatchers(known)
 	return nil

@@ -17,7 +17,6 @@ import (
 	"github.com/weir-project/weir/jepsen/internal/checker"
 	"github.com/weir-project/weir/jepsen/internal/fault"
 	"github.com/weir-project/weir/jepsen/internal/link"
-	"github.com/weir-project/weir/jepsen/internal/nemesis"
 )
 
 // Postgres replicates pgbench and a shop with migrations between two PostgreSQL servers under kills, pauses, partitions,
@@ -65,7 +64,7 @@ type postgres struct {
 type postgresPlan struct {
 	// The load lasts at least minDuration and at most maxDuration. In between, it stops once all minimum counts are met.
 	minDuration, maxDuration time.Duration
-	faults                   map[nemesis.Class]int // the minimum counts of faults that hit a write in flight
+	faults                   replicationFaults // the minimum counts of faults that hit a write in flight
 	moves                    int
 	splits                   int
 	commits                  int64
@@ -76,18 +75,21 @@ type postgresPlan struct {
 	rollbacks, replacements int // of the sink
 }
 
+// replicationFaults has a count for each kind of fault that interrupts replication.
+type replicationFaults struct{ agentKills, leaderKills, pauses, sourcePartitions, sinkPartitions int }
+
 // accountsPerBranch is the number of accounts that pgbench creates per unit of its scale factor.
 const accountsPerBranch = 100_000
 
 func postgresPlanOf(o *Options) postgresPlan {
-	each := func(n int) map[nemesis.Class]int {
-		return map[nemesis.Class]int{nemesis.Owner: 2 * n, nemesis.Leader: n, nemesis.Pause: n, nemesis.SourceCut: n, nemesis.SinkCut: n}
+	each := func(n int) replicationFaults {
+		return replicationFaults{agentKills: 2 * n, leaderKills: n, pauses: n, sourcePartitions: n, sinkPartitions: n}
 	}
 	switch {
 	case o.Time > 0: // as in a soak, where the tables are small so that the time goes to faults instead of copies
 		return postgresPlan{
 			minDuration: o.Time, maxDuration: o.Time + overtime, moves: 3, splits: 1, commits: 200, accounts: 5000, rate: 100,
-			arrive: 2 * time.Minute, faults: map[nemesis.Class]int{nemesis.Owner: 1, nemesis.SinkCut: 1}, rollbacks: 2, replacements: 1,
+			arrive: 2 * time.Minute, faults: replicationFaults{agentKills: 1, sinkPartitions: 1}, rollbacks: 2, replacements: 1,
 		}
 	case o.Short:
 		return postgresPlan{
@@ -232,14 +234,26 @@ func (p *postgres) inject(ctx context.Context, faults *fault.Scheduler) error {
 		return err
 	}
 	p.sinkFaultsDone.Store(true)
-	links := map[nemesis.Class]*link.Link{nemesis.SourceCut: p.upstream.link, nemesis.SinkCut: p.downstream.link}
-	q, begun := (&nemesis.ReplicationFaultPlan{Want: p.plan.faults, Links: links}).Quota(), time.Now()
+	q, begun := p.quota(), time.Now()
 	q.More = func(ctx context.Context) bool {
 		counts, err := p.counts(ctx)
 		return err != nil || time.Since(begun) < p.plan.minDuration || slices.ContainsFunc(counts, func(c Count) bool { return c.Have < c.Floor })
 	}
 	p.fill(ctx, faults, q, p.plan.maxDuration)
 	return nil
+}
+
+// quota returns a schedule with one fault at a time. Each waits for a sink call of any agent to be in flight, because an interrupted write
+// is what can lose or repeat rows. Most pauses are longer than a lease.
+func (p *postgres) quota() *fault.Quota {
+	want := p.plan.faults
+	return &fault.Quota{Concurrency: 1, PauseMin: 300 * time.Millisecond, PauseMax: 1500 * time.Millisecond, AnyWriter: true, Goals: []fault.Goal{
+		{Kind: fault.Named("kill-agent").WithDuration(0, 2*time.Second), Count: want.agentKills},
+		{Kind: fault.Named("kill-leader").WithDuration(0, 2*time.Second), Count: want.leaderKills},
+		{Kind: fault.Named(pauseAgent).WithDuration(500*time.Millisecond, 6500*time.Millisecond), Count: want.pauses},
+		{Kind: fault.LinkPartition("source", p.upstream.link), Count: want.sourcePartitions},
+		{Kind: fault.LinkPartition("sink", p.downstream.link), Count: want.sinkPartitions},
+	}}
 }
 
 // counts measures the load so far.

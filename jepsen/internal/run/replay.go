@@ -72,7 +72,7 @@ func (r *replay) prepare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r.observer, err = newObserver(r.harness, r.view, map[string]workload.Group{replayFeed: workload.Small})
+	r.observer, err = newObserver(r.harness, r.view)
 	if err != nil {
 		return err
 	}

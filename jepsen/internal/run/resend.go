@@ -2,6 +2,7 @@ package run
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -25,6 +26,31 @@ func (h *harness) checkDurable(ctx context.Context) ([]*history.Operation, error
 	}
 	h.summary.add(checker.Replays(ops, again))
 	return ops, nil
+}
+
+// resendSample bounds the requests that checkDurableSample sends again. A long run has hundreds of thousands.
+const resendSample = 2000
+
+// checkDurableSample is checkDurable for a workload whose log is compared with its history. It resends only requests that have a verdict,
+// because any other could take effect now, without the history knowing. The sample is spread evenly over the run.
+func (h *harness) checkDurableSample(ctx context.Context) error {
+	ops, err := h.recorder.Close()
+	if err != nil {
+		return err
+	}
+	decided := slices.DeleteFunc(slices.Clone(ops), func(op *history.Operation) bool {
+		return op.Spec.Kind.Reads() || !op.Answer.Outcome.Acknowledged()
+	})
+	var sample []*history.Operation
+	for i := 0; i < len(decided); i += len(decided)/resendSample + 1 {
+		sample = append(sample, decided[i])
+	}
+	again, err := resendAll(ctx, h, sample)
+	if err != nil {
+		return err
+	}
+	h.summary.add(checker.Replays(sample, again))
+	return nil
 }
 
 // resendAll resends every request under its original id and returns the responses.

@@ -13,7 +13,6 @@ import (
 // Most workloads run under random faults for a set time. These need particular faults at particular moments, such as a pause just as a
 // lease expires, so each injects its own until it has reached its minimum counts. This file has what they share.
 var (
-	_ script = (*kills)(nil)
 	_ script = (*admitRace)(nil)
 	_ script = (*postgres)(nil)
 	_ script = (*fenceFaults)(nil)
@@ -67,14 +66,6 @@ func (env *Environment) fill(ctx context.Context, faults *fault.Scheduler, q *fa
 		env.summary.count(name, float64(g.Reached(records)), float64(g.Count))
 	}
 	return records, ok
-}
-
-// saveNemesisLog writes nemesis.jsonl and returns its records.
-func saveNemesisLog[T any](env *Environment, records []fault.Record, convert func(fault.Record) T) (list []T, err error) {
-	for _, r := range records {
-		list = append(list, convert(r))
-	}
-	return list, jsonfile.WriteLines(env.path("nemesis.jsonl"), list)
 }
 
 // sized chooses a parameter by the size of the run.

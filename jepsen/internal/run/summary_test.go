@@ -20,7 +20,7 @@ func ended(t *testing.T, change func(*Summary)) (out, dir string, err error) {
 	dir = filepath.Join(t.TempDir(), "run")
 	require.NoError(t, os.Mkdir(dir, 0o700))
 	var printed bytes.Buffer
-	s := &Summary{Run: "kills", Seed: 7, Rerun: "jepsen kills --seed 7", Folder: dir, Reports: []*checker.Report{{Check: "one", Looked: 3}}}
+	s := &Summary{Run: "lockout", Seed: 7, Rerun: "jepsen lockout --seed 7", Folder: dir, Reports: []*checker.Report{{Check: "one", Looked: 3}}}
 	s.count("kills", 5, 5)
 	change(s)
 	err = s.finish(&Options{Out: &printed})
@@ -31,7 +31,7 @@ func TestACleanRunPassesAndLeavesNothing(t *testing.T) {
 	out, dir, err := ended(t, func(*Summary) {})
 	require.NoError(t, err)
 	require.Contains(t, out, "violations: 0")
-	require.Contains(t, out, "rerun: jepsen kills --seed 7")
+	require.Contains(t, out, "rerun: jepsen lockout --seed 7")
 	require.NoDirExists(t, dir)
 }
 
@@ -75,7 +75,7 @@ func TestAnInconclusiveShortRunIsRetried(t *testing.T) {
 			}},
 				func(_ context.Context, o *Options) error {
 					runs++
-					s := &Summary{Run: "kills", Folder: t.TempDir()}
+					s := &Summary{Run: "lockout", Folder: t.TempDir()}
 					if runs == 1 {
 						c.first(s)
 					} else {

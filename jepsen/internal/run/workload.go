@@ -71,7 +71,7 @@ func Workloads() []*Workload {
 // scriptedWorkloads returns the workloads that have their own fault schedule.
 func scriptedWorkloads() []*Workload {
 	return []*Workload{
-		killsWorkload(), admitRaceWorkload(), postgresWorkload(), fenceWorkload(false), lockoutWorkload(), mixedWorkers.workload(false),
+		admitRaceWorkload(), postgresWorkload(), fenceWorkload(false), lockoutWorkload(), mixedWorkers.workload(false),
 		resizedOutbox.workload(false), failsafeOutbox.workload(false),
 		badWorkerWorkload(),
 	}

@@ -44,9 +44,6 @@ type Admissions struct {
 	Rate int
 	// TwinShare is the percentage of requests that are sent twice.
 	TwinShare int
-	// Most limits the number of requests, if nonzero. All are resent after the run, so they must fit in the cluster's
-	// deduplication table.
-	Most int
 	// Choose generates a request. The default is mostly moves and adds of the Board's dispatchers.
 	Choose func(*Client) (history.Spec, bool)
 	// Insist optionally returns a Doer that resends a request whose outcome is unknown.
@@ -64,7 +61,7 @@ func (a *Admissions) Run(ctx context.Context) error {
 	errs := make(chan error, len(a.Clients))
 	for _, c := range a.Clients {
 		wait.Go(func() {
-			for limiter.Wait(ctx, max(1, c.Batch)) && !a.enough() {
+			for limiter.Wait(ctx, max(1, c.Batch)) {
 				send := a.sendOne
 				if c.Batch > 1 {
 					send = a.sendBatch
@@ -165,23 +162,13 @@ func (a *Admissions) learn(ctx context.Context, op *history.Operation) {
 	}
 }
 
-func (a *Admissions) enough() bool {
-	a.requests.Lock()
-	defer a.requests.Unlock()
-	return a.Most > 0 && a.count >= a.Most
-}
-
-// choose generates a request, usually a move or add of a Small dispatcher.
+// choose generates a request, usually a move or an add.
 func (a *Admissions) choose(c *Client) (history.Spec, bool) {
 	if a.Choose != nil {
 		return a.Choose(c)
 	}
 	r := c.Rand
-	if r.IntN(100) < 2 {
-		d, ok := a.Board.Any(r, Busy)
-		return history.Spec{Kind: history.Move, Dispatcher: d.ID, FromAny: true, To: a.Board.Node(r)}, ok
-	}
-	d, ok := a.Board.Any(r, Small)
+	d, ok := a.Board.Any(r)
 	if !ok {
 		return history.Spec{}, false
 	}

@@ -61,7 +61,7 @@ func (c *Contest) Asked() int {
 // Run replaces exhausted tables until ctx is done.
 func (c *Contest) Run(ctx context.Context) error {
 	dropped, added := map[string]bool{}, 0
-	keeper := &Churner{Client: c.Keeper, Changefeed: c.Changefeed}
+	keeper := &tableKeeper{client: c.Keeper, changefeed: c.Changefeed}
 	for ctx.Err() == nil {
 		list, err := c.Look(ctx)
 		if err != nil { // there is no leader right now

@@ -6,24 +6,9 @@ import (
 	"sync"
 )
 
-// Group determines which operations clients apply to a dispatcher.
-type Group string
-
-// The groups.
-const (
-	// Busy dispatchers replicate the log with the most rows. They are moved only occasionally.
-	Busy Group = "busy"
-	// Small dispatchers are under constant contention.
-	Small Group = "small"
-	// Churn dispatchers are removed, and their tables are then added again.
-	Churn Group = "churn"
-)
-
 // DispatcherInfo is a dispatcher as it was last seen.
 type DispatcherInfo struct {
-	ID    uint64
-	Group Group
-	Table string
+	ID uint64
 	// Owner is the dispatcher's node, or "" if it has no placement.
 	Owner string
 }
@@ -58,31 +43,14 @@ func (v *ClusterView) Admitted(operator uint64) {
 	}
 }
 
-// Any picks a dispatcher of a group.
-func (v *ClusterView) Any(r *rand.Rand, g Group) (DispatcherInfo, bool) {
+// Any picks a dispatcher.
+func (v *ClusterView) Any(r *rand.Rand) (DispatcherInfo, bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	var list []DispatcherInfo
-	for _, d := range v.dispatchers {
-		if d.Group == g {
-			list = append(list, d)
-		}
-	}
-	if len(list) == 0 {
+	if len(v.dispatchers) == 0 {
 		return DispatcherInfo{}, false
 	}
-	return list[r.IntN(len(list))], true
-}
-
-// Of finds the dispatcher of a table.
-func (v *ClusterView) Of(g Group, table string) (DispatcherInfo, bool) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	i := slices.IndexFunc(v.dispatchers, func(d DispatcherInfo) bool { return d.Group == g && d.Table == table })
-	if i < 0 {
-		return DispatcherInfo{}, false
-	}
-	return v.dispatchers[i], true
+	return v.dispatchers[r.IntN(len(v.dispatchers))], true
 }
 
 // Operator picks a recently admitted operator, and prefers newer ones.
