@@ -1,5 +1,5 @@
-// Package report renders run directories as self-contained HTML pages: one run, a comparison of runs, or the summary of a
-// soak. It displays the checkers' results and checks nothing itself.
+// Package report renders run directories as self-contained HTML pages: one run, or the summary of a soak.
+// It displays the checkers' results and checks nothing itself.
 //
 // Fine detail is aggregated rather than dropped, which keeps a page to a few megabytes. Around a violation, every call and
 // operation is kept.

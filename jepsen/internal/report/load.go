@@ -39,9 +39,6 @@ type Run struct {
 	Operators  []checker.Operator
 	// Begin and End are the earliest and latest recorded times.
 	Begin, End int64
-	// Measured marks a benchmark of a system that does not claim the checked guarantees. Findings are not shown as
-	// violations.
-	Measured bool
 
 	nodes []string
 }

@@ -30,7 +30,7 @@ func Page(dir string) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		if err := Write(&page, "", nil, r); err != nil {
+		if err := Write(&page, r); err != nil {
 			return "", err
 		}
 	} else {
@@ -118,7 +118,6 @@ func (m *Many) Total() *run.Summary {
 		for _, report := range b.Summary.Reports {
 			own := *report // copy, because Add mutates the report
 			own.Figures, own.Violations, own.Instants = maps.Clone(report.Figures), slices.Clone(report.Violations), slices.Clone(report.Instants)
-			own.Spreads = maps.Clone(report.Spreads)
 			sum.Add(&own)
 		}
 		sum.Violations = append(sum.Violations, b.Summary.Violations...)

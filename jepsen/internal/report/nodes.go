@@ -14,8 +14,6 @@ type nodeRow struct {
 	Gate []int64 `json:"gate"`
 	// Why holds the reason for each gate transition.
 	Why []string `json:"why"`
-	// Load is the number of sink calls per time bucket.
-	Load []int `json:"load"`
 }
 
 // States of a gate. While a process is gone it has none.
@@ -25,20 +23,11 @@ const (
 	gateFenced
 )
 
-// timeBuckets is the number of time buckets in a plot, about one per pixel.
-const timeBuckets = 1200
-
 func (tb *timelineBuilder) nodeRows() []nodeRow {
 	rows := make([]nodeRow, len(tb.nodes))
 	for i, name := range tb.nodes {
-		rows[i] = nodeRow{Name: name, Gate: []int64{}, Why: []string{}, Load: make([]int, timeBuckets)}
+		rows[i] = nodeRow{Name: name, Gate: []int64{}, Why: []string{}}
 		tb.gate(&rows[i])
-	}
-	length := max(1, tb.run.End-tb.run.Begin)
-	for i := range tb.run.Agents.Calls {
-		c := &tb.run.Agents.Calls[i]
-		bucket := (c.Begun - tb.run.Begin) * timeBuckets / (length + 1)
-		rows[tb.node(c.Node)].Load[bucket]++
 	}
 	return rows
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"html/template"
 	"io"
-	"slices"
 	"strings"
 )
 
@@ -17,33 +16,14 @@ type page struct {
 	Title  string
 	Style  template.CSS
 	Script template.JS
-	Runs   []*view
-	// Intro, Names and Comparison are the introduction, column names and rows of a comparison of runs.
-	Intro      []string
-	Names      []string
-	Comparison []comparisonRow
+	Run    *view
 }
 
-// comparisonRow is one run's row in a comparison.
-type comparisonRow struct {
-	Run     *view
-	Values  []string
-	Margins template.HTML
-}
-
-// Write renders one run, or a comparison of several with a title and introductory text.
-func Write(w io.Writer, title string, intro []string, runs ...*Run) error {
+// Write renders a run.
+func Write(w io.Writer, r *Run) error {
+	v := newView(r)
 	//nolint:gosec // both assets are embedded
-	p := &page{Title: title, Intro: intro, Style: template.CSS(asset("page.css")), Script: template.JS(asset("page.js"))}
-	for i, r := range runs {
-		p.Runs = append(p.Runs, newView(r, fmt.Sprintf("run%d", i+1)))
-	}
-	if len(runs) > 1 {
-		p.compare()
-	}
-	if title == "" {
-		p.Title = p.Runs[0].Name + ": " + p.Runs[0].Headline
-	}
+	p := &page{Title: v.Name + ": " + v.Headline, Style: template.CSS(asset("page.css")), Script: template.JS(asset("page.js")), Run: v}
 	return render(w, "page", p)
 }
 
@@ -66,24 +46,4 @@ func asset(name string) string {
 		panic("embedded file is missing: " + err.Error())
 	}
 	return strings.TrimSpace(string(raw))
-}
-
-// compare puts the facts of all runs into one table, and their margins onto one scale.
-func (p *page) compare() {
-	low, high := 0, 1
-	for _, r := range p.Runs {
-		low, high = reach(r.histogram, low, high)
-		for _, f := range r.Facts {
-			if !slices.Contains(p.Names, f.Name) {
-				p.Names = append(p.Names, f.Name)
-			}
-		}
-	}
-	for _, r := range p.Runs {
-		row := comparisonRow{Run: r, Margins: drawHistogram(r.histogram, low, high)}
-		for _, name := range p.Names {
-			row.Values = append(row.Values, r.fact(name))
-		}
-		p.Comparison = append(p.Comparison, row)
-	}
 }

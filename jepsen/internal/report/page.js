@@ -15,7 +15,7 @@ function timeline(root) {
 
   function learnColours() {
     const style = getComputedStyle(document.documentElement);
-    for (const name of ["ink", "soft", "line", "paper", "band", "bad", "fault", "ok", "rejected", "unknown", "none", "shut"]) {
+    for (const name of ["ink", "soft", "line", "paper", "band", "bad", "fault", "unknown", "shut"]) {
       ink[name] = style.getPropertyValue("--" + name).trim();
     }
     ink.nodes = Array.from({ length: 7 }, (_, i) => style.getPropertyValue("--node" + i).trim());
@@ -141,20 +141,14 @@ function timeline(root) {
 
   const gates = ["", "open", "closed", "fenced"];
   function nodeRow(node, i) {
-    const most = Math.max(1, ...node.load), part = data.length / node.load.length;
     return {
-      height: 36, name: node.name, more: "gate, sink calls",
+      height: 24, name: node.name,
       draw(g, y) {
         each(node.gate, 3, (k) => {
           const state = node.gate[k + 2];
           bar(g, node.gate[k], node.gate[k + 1], y + 4, 12, state === 1 ? colour(i) : state === 2 ? ink.closed : ink.fenced, state === 1 && x(node.gate[k + 1]) - x(node.gate[k]) > 90 ? "open" : "");
         });
         strike(g, node.name, 0, data.length, y + 17, 3);
-        g.fillStyle = colour(i);
-        for (let k = Math.max(0, Math.floor(view.from / part)); k < node.load.length && k * part < view.to; k++) {
-          const h = (12 * node.load[k]) / most;
-          if (h > 0) g.fillRect(Math.max(gutter, x(k * part)), y + 34 - h, Math.max(1, x((k + 1) * part) - Math.max(gutter, x(k * part))), h);
-        }
       },
       tell(t) {
         const k = at(node.gate, 3, t);
@@ -193,90 +187,6 @@ function timeline(root) {
       }
     }
     return row.spans;
-  }
-
-  // The finest plot that covers the window.
-  function plot() {
-    const covers = (p) => p.from <= view.from + p.step && view.to - p.step <= p.from + p.step * p.ok.length;
-    return data.plots.filter(covers).sort((a, b) => a.step - b.step)[0] || data.plots[0];
-  }
-  function parts(p) {
-    const first = Math.max(0, Math.floor((view.from - p.from) / p.step)), last = Math.min(p.ok.length, Math.ceil((view.to - p.from) / p.step));
-    // Time buckets that fall onto one pixel are drawn as one.
-    const join = Math.max(1, Math.floor((last - first) / Math.max(1, width - gutter)));
-    return { first, last, join };
-  }
-  const kinds = [["ok", "ok"], ["rejected", "rejected"], ["notProposed", "none"], ["unknown", "unknown"]];
-  function responsesRow() {
-    return {
-      height: 62, name: "responses/s", more: "by outcome",
-      draw(g, y) {
-        const p = plot(), { first, last, join } = parts(p), sum = (list, i) => { let n = 0; for (let k = i; k < i + join && k < last; k++) n += list[k]; return n; };
-        let most = 1;
-        for (let i = first; i < last; i += join) most = Math.max(most, kinds.reduce((n, [key]) => n + sum(p[key], i), 0));
-        for (let i = first; i < last; i += join) {
-          const left = Math.max(gutter, x(p.from + i * p.step)), right = Math.min(width, x(p.from + (i + join) * p.step));
-          let top = y + 58;
-          for (const [key, name] of kinds) {
-            const h = (52 * sum(p[key], i)) / most;
-            if (h <= 0) continue;
-            g.fillStyle = ink[name]; g.fillRect(left, top - h, Math.max(1, right - left), h);
-            top -= h;
-          }
-        }
-        g.fillStyle = ink.soft; g.font = "10px system-ui, sans-serif";
-        g.fillText(Math.round(most / ((p.step * join) / 1e6)) + "/s", gutter + 3, y + 11);
-      },
-      tell(t) {
-        const p = plot(), i = Math.floor((t - p.from) / p.step);
-        return i < 0 || i >= p.ok.length ? "" : "within " + took(p.step) + ": " + p.ok[i] + " ok, " + p.rejected[i] + " rejected, " + p.notProposed[i] + " not proposed, " + p.unknown[i] + " unknown";
-      },
-    };
-  }
-  function latencyRow() {
-    const low = 2, high = 7.5, height = (us, h) => (Math.max(0, Math.min(high, Math.log10(Math.max(us, 1))) - low) / (high - low)) * h;
-    return {
-      height: 62, name: "latency", more: "median, 99 %, max",
-      draw(g, y) {
-        const p = plot(), { first, last } = parts(p);
-        g.font = "10px system-ui, sans-serif";
-        for (const [us, text] of [[1e3, "1 ms"], [1e5, "100 ms"], [1e7, "10 s"]]) {
-          const py = Math.round(y + 58 - height(us, 54)) + 0.5;
-          g.strokeStyle = ink.line; g.beginPath(); g.moveTo(gutter, py); g.lineTo(width, py); g.stroke();
-          g.fillStyle = ink.soft; g.fillText(text, gutter + 3, py - 2);
-        }
-        for (const [key, shade, size] of [["longest", ink.soft, 1.5], ["most99", ink.unknown, 2], ["median", ink.ink, 2]]) {
-          g.fillStyle = shade;
-          let seen = -9;
-          for (let i = first; i < last; i++) {
-            if (!p[key][i]) continue;
-            const left = Math.max(gutter, x(p.from + i * p.step)), right = Math.min(width, x(p.from + (i + 1) * p.step));
-            if (right - seen < 0.5) continue;
-            seen = right;
-            g.fillRect(left, y + 58 - height(p[key][i], 54), Math.max(size, right - left), size);
-          }
-        }
-      },
-      tell(t) {
-        const p = plot(), i = Math.floor((t - p.from) / p.step);
-        return !p.longest[i] ? "no responses" : "median " + took(p.median[i]) + ", 99 % within " + took(p.most99[i]) + ", longest " + took(p.longest[i]);
-      },
-    };
-  }
-  function idleRow() {
-    const most = Math.max(1, ...data.plots[0].idle);
-    return {
-      height: 40, name: "unowned", more: "dispatchers, max " + most,
-      draw(g, y) {
-        const p = plot(), { first, last } = parts(p);
-        g.fillStyle = ink.shut;
-        for (let i = first; i < last; i++) {
-          const h = (34 * p.idle[i]) / most, left = Math.max(gutter, x(p.from + i * p.step));
-          if (h > 0) g.fillRect(left, y + 38 - h, Math.max(1, x(p.from + (i + 1) * p.step) - left), h);
-        }
-      },
-      tell(t) { const p = plot(), i = Math.floor((t - p.from) / p.step); return (p.idle[i] || 0) + " dispatchers had no owner"; },
-    };
   }
 
   const odd = ["rejected: a newer owner had claimed it", "failed", "interrupted: the process exited"];
@@ -331,8 +241,6 @@ function timeline(root) {
   if (data.leaders.length) always.push(leaderRow());
   data.nodes.forEach((n, i) => always.push(nodeRow(n, i)));
   data.barriers.forEach((b) => always.push(barrierRow(b)));
-  if (data.plots[0].longest.some((v) => v)) always.push(responsesRow(), latencyRow());
-  if (data.plots[0].idle) always.push(idleRow());
   let shown = data.dispatchers;
 
   // ---- painting
@@ -377,10 +285,7 @@ function timeline(root) {
     const g = canvas(overview, 30), scale = (t) => (t / data.length) * width;
     g.fillStyle = ink.band; g.fillRect(0, 0, width, 30);
     g.fillStyle = ink.fault;
-    for (const f of data.faults) g.fillRect(scale(f.from), 20, Math.max(1, scale(f.to) - scale(f.from)), 8);
-    const p = data.plots[0], most = Math.max(1, ...p.ok.map((n, i) => n + p.rejected[i]));
-    g.fillStyle = ink.soft;
-    for (let i = 0; i < p.ok.length; i++) { const h = (16 * (p.ok[i] + p.rejected[i])) / most; g.fillRect(scale(i * p.step), 18 - h, 1, h); }
+    for (const f of data.faults) g.fillRect(scale(f.from), 8, Math.max(1, scale(f.to) - scale(f.from)), 14);
     for (const m of data.marks) { g.fillStyle = m.broken ? ink.bad : ink.ink; g.fillRect(scale(m.at) - 1, 0, m.broken ? 3 : 1, 30); }
     const left = scale(view.from), right = Math.max(scale(view.to), left + 4);
     g.fillStyle = ink.paper; g.globalAlpha = 0.6; g.fillRect(0, 0, left, 30); g.fillRect(right, 0, width - right, 30); g.globalAlpha = 1;

@@ -16,11 +16,11 @@ import (
 	"github.com/weir-project/weir/jepsen/internal/report"
 )
 
-// written renders one or more runs. Set WEIR_PAGES to a directory to keep the pages.
-func written(t testing.TB, runs ...*report.Run) string {
+// written renders a run. Set WEIR_PAGES to a directory to keep the pages.
+func written(t testing.TB, r *report.Run) string {
 	t.Helper()
 	var page bytes.Buffer
-	require.NoError(t, report.Write(&page, "", nil, runs...))
+	require.NoError(t, report.Write(&page, r))
 	if dir := os.Getenv("WEIR_PAGES"); dir != "" {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, t.Name()+".html"), page.Bytes(), 0o600))
 	}
@@ -122,15 +122,6 @@ func TestRunTextIsEscaped(t *testing.T) {
 func TestPagesNeedNoNetwork(t *testing.T) {
 	page := written(t, twentySeconds().build())
 	require.NotRegexp(t, `(?i)(src|href)\s*=\s*"(https?:)?//|@import|url\(`, page)
-}
-
-func TestRunsAreComparedOnOnePage(t *testing.T) {
-	bad := twentySeconds()
-	bad.overlapping = true
-	page := written(t, twentySeconds().build(), bad.build())
-	require.Equal(t, 2, strings.Count(page, `<section class="timeline"`))
-	require.Contains(t, page, "Time between consecutive owners of a range")
-	require.Contains(t, page, `<rect class="overlap"`)
 }
 
 func TestEveryCheckerHasAProperty(t *testing.T) {

@@ -23,7 +23,6 @@ type timeline struct {
 	Faults      []faultBar      `json:"faults"`
 	Barriers    []barrierRow    `json:"barriers"`
 	Dispatchers []dispatcherRow `json:"dispatchers"`
-	Plots       []plot          `json:"plots"`
 	Marks       []mark          `json:"marks"`
 }
 
@@ -93,7 +92,6 @@ func draw(r *Run, violations []*violation) *timeline {
 	t.Faults, t.Leaders = tb.faults(), tb.leaders()
 	t.Nodes, t.Barriers = tb.nodeRows(), tb.barriers()
 	t.Dispatchers = tb.dispatchers()
-	t.Plots = tb.plots()
 	if m, ok := tb.closestHandover(); ok && len(t.Marks) == 0 {
 		t.Marks = append(t.Marks, m)
 	}

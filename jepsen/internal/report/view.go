@@ -3,7 +3,6 @@ package report
 import (
 	"cmp"
 	"fmt"
-	"html/template"
 	"maps"
 	"slices"
 	"strconv"
@@ -17,25 +16,22 @@ import (
 
 // view is the template data of one run.
 type view struct {
-	ID, Name    string
-	Class, Sign string
-	// FirstHeading is the heading of the first violation.
-	FirstHeading          string
+	ID, Name              string
+	Class, Sign           string
 	Headline, Description string
 	Missed                []string
 	Facts                 []Fact
 	Rerun, Dir            string
 	// First is the earliest violation. More groups the others by checker.
-	First     *violationView
-	More      []*violationGroup
-	Timeline  *timeline
-	Closest   *goTo
-	Outcomes  []outcomeRow
-	Faults    []*kindRow
-	Checks    []checkRow
-	Counts    []countRow
-	Notes     []string
-	histogram checker.Histogram
+	First    *violationView
+	More     []*violationGroup
+	Timeline *timeline
+	Closest  *goTo
+	Outcomes []outcomeRow
+	Faults   []*kindRow
+	Checks   []checkRow
+	Counts   []countRow
+	Notes    []string
 }
 
 // goTo links to a time on a timeline.
@@ -74,17 +70,12 @@ type kindRow struct {
 type checkRow struct {
 	Name, Property, Sign, Verdict string
 	Examined, Count, Figures      string
-	Histograms                    []histogramView
-}
-
-type histogramView struct {
-	Name    string
-	Drawing template.HTML
 }
 
 type countRow struct{ Name, Sign, Verdict, Have, Minimum string }
 
-func newView(r *Run, id string) *view {
+func newView(r *Run) *view {
+	const id = "run"
 	s := r.Summary
 	found := violations(r)
 	v := &view{
@@ -101,9 +92,6 @@ func newView(r *Run, id string) *view {
 	}
 	for _, report := range s.Reports {
 		v.Checks = append(v.Checks, checkView(report))
-		if histogram, there := report.Spreads[checker.Margins]; there {
-			v.histogram = histogram
-		}
 	}
 	for _, c := range s.Counts {
 		row := countRow{c.Name, "good", "✓ reached", number(c.Have), number(c.Floor)}
@@ -156,10 +144,6 @@ func (v *view) summarize(r *Run) {
 	default:
 		v.Headline, v.Class, v.Sign = "✓ No violations", "kept", "good"
 	}
-	v.FirstHeading = "First violation"
-	if r.Measured {
-		v.measure(r)
-	}
 	examined := int64(0)
 	for _, report := range s.Reports {
 		examined += int64(report.Looked)
@@ -170,20 +154,6 @@ func (v *view) summarize(r *Run) {
 		v.Description += " Program built from " + r.Setting.Build + "."
 	}
 	v.Facts = Facts(r)
-}
-
-// measure sets the headline of a benchmark run.
-func (v *view) measure(r *Run) {
-	v.Name, v.FirstHeading, v.Missed = r.Setting.Workload, "First overlap of owners", nil
-	v.Headline, v.Class, v.Sign = "Owners never overlapped", "kept", "good"
-	for _, report := range r.Summary.Reports {
-		switch n := report.Figures[checker.Overlaps]; {
-		case n == 1:
-			v.Headline, v.Class, v.Sign = "1 overlap of owners", "short", "warn"
-		case n > 1:
-			v.Headline, v.Class, v.Sign = grouped(n)+" overlaps of owners", "short", "warn"
-		}
-	}
 }
 
 // Fact is a labeled key figure.
@@ -209,51 +179,15 @@ func Facts(r *Run) []Fact {
 	add(hit, "of them hit work in flight")
 	for _, report := range r.Summary.Reports {
 		figures := report.Figures
-		if r.Measured {
-			add(int(figures["pairs with a "+checker.Margins]+figures[checker.Overlaps]), "ownership changes")
-		}
 		if least, there := figures["least "+checker.Margins]; there {
 			facts = append(facts, Fact{duration(least), "minimum gap between owners of a range"})
 		}
-		if r.Measured && report.Spreads[checker.Margins] != nil {
-			facts = append(facts, Fact{grouped(figures[checker.Overlaps]), "overlaps of owners"})
-		} else {
-			add(int(figures[checker.Overlaps]), "overlaps of owners")
-		}
+		add(int(figures[checker.Overlaps]), "overlaps of owners")
 		if longest := figures[checker.LongestOverlap]; longest > 0 {
 			facts = append(facts, Fact{duration(longest), "longest overlap"})
 		}
 	}
-	return append(facts, staleFacts(r)...)
-}
-
-// staleFacts counts the stale writes that sinks accepted and rejected.
-func staleFacts(r *Run) []Fact {
-	if !r.Measured {
-		return nil
-	}
-	refused, accepted := 0, 0
-	for i := range r.Agents.Calls {
-		if r.Agents.Calls[i].Outcome == "fenced" {
-			refused++
-		}
-	}
-	for _, report := range r.Summary.Reports {
-		if report.Check == checker.SinkOrderName {
-			accepted += report.Count
-		}
-	}
-	return []Fact{{grouped(int64(accepted)), "stale writes accepted"}, {grouped(int64(refused)), "refused"}}
-}
-
-// fact is the value of a fact by its name.
-func (v *view) fact(name string) string {
-	for _, f := range v.Facts {
-		if f.Name == name {
-			return f.Value
-		}
-	}
-	return "none"
+	return facts
 }
 
 func checkView(r *checker.Report) checkRow {
@@ -272,12 +206,6 @@ func checkView(r *checker.Report) checkRow {
 		figures = append(figures, formatFigure(figure.Label(name), r.Figures[name]))
 	}
 	row.Figures = strings.Join(figures, " · ")
-	for _, name := range slices.Sorted(maps.Keys(r.Spreads)) {
-		if len(r.Spreads[name]) > 0 {
-			label := strings.TrimSuffix(figure.Label(name), " ns")
-			row.Histograms = append(row.Histograms, histogramView{label, drawHistogram(r.Spreads[name], 0, 1)})
-		}
-	}
 	return row
 }
 
