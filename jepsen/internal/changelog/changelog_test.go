@@ -57,12 +57,6 @@ func TestReplayFollowsTheLinesOfALog(t *testing.T) {
 	require.Equal(t, uint64(1)<<32|0xC, r.LastTS)
 	require.Equal(t, int64(5), r.Changes["t"])
 	require.Equal(t, map[string]map[string]map[string]string{"t": {"2": {"id": "2", "v": changelog.Null}}}, r.Tables)
-
-	r, err = changelog.ReplayWithout(path, map[string][]changelog.Gap{"t": {{From: 1<<32 | 0xA, To: 1<<32 | 0xB}}, "u": {{To: r.LastTS}}})
-	require.NoError(t, err)
-	require.Equal(t, int64(1), r.Skipped)
-	require.Equal(t, int64(3), r.Changes["t"])
-	require.Len(t, r.Tables["t"], 2, "its key was changed in the gap, and the row that was deleted afterwards was never there")
 }
 
 func TestTheSameSeedWritesTheSameRows(t *testing.T) {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
 	"strings"
 )
 
@@ -26,14 +25,7 @@ type Replica struct {
 	LastTS       uint64
 	// Truncates are the positions at which each table was emptied.
 	Truncates map[string][]uint64
-	// Skipped counts the lines that were left out.
-	Skipped int64
-
-	gaps map[string][]Gap
 }
-
-// Gap is the range (From, To] of commit positions.
-type Gap struct{ From, To uint64 }
 
 // Null is the canonical text of NULL; no value has it.
 const Null = "\x00null"
@@ -54,11 +46,7 @@ type readLine struct {
 }
 
 // Replay reads a complete log from its beginning.
-func Replay(path string) (*Replica, error) { return ReplayWithout(path, nil) }
-
-// ReplayWithout is Replay for tables that were dropped from the changefeed for a while. It ignores each table's changes within
-// that table's gaps.
-func ReplayWithout(path string, gaps map[string][]Gap) (r *Replica, err error) {
+func Replay(path string) (r *Replica, err error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return nil, fmt.Errorf("open change log: %w", err)
@@ -66,7 +54,7 @@ func ReplayWithout(path string, gaps map[string][]Gap) (r *Replica, err error) {
 	defer func() { err = errors.Join(err, file.Close()) }()
 	r = &Replica{
 		Tables: map[string]map[string]map[string]string{}, Changes: map[string]int64{}, Keys: map[string][]string{},
-		Types: map[string]map[string]string{}, Truncates: map[string][]uint64{}, gaps: gaps,
+		Types: map[string]map[string]string{}, Truncates: map[string][]uint64{},
 	}
 	decoder := json.NewDecoder(bufio.NewReaderSize(file, 1<<20))
 	for n := 1; ; n++ {
@@ -95,10 +83,6 @@ func (r *Replica) apply(l *readLine) error {
 	if l.Table == "" {
 		return nil
 	}
-	if r.skips(l.Table) {
-		r.Skipped++
-		return nil
-	}
 	if l.Action == "T" {
 		clear(r.Tables[l.Table])
 		r.Truncates[l.Table] = append(r.Truncates[l.Table], r.LastTS)
@@ -121,10 +105,6 @@ func (r *Replica) apply(l *readLine) error {
 		}
 	}
 	return r.set(l, rows)
-}
-
-func (r *Replica) skips(table string) bool {
-	return slices.ContainsFunc(r.gaps[table], func(g Gap) bool { return g.From < r.LastTS && r.LastTS <= g.To })
 }
 
 func (r *Replica) table(l *readLine) map[string]map[string]string {

@@ -1,8 +1,6 @@
 package checker
 
 import (
-	"cmp"
-	"slices"
 	"time"
 )
 
@@ -12,21 +10,14 @@ type LeaderChange struct {
 	Leader string
 }
 
-// PlacementInterval is an interval during which a dispatcher had an owner. Ended is 0 for the current owner.
-type PlacementInterval struct {
-	Dispatcher   uint64
-	Began, Ended int64
-}
-
 // LeaderBound is how long after the last fault a cluster may be without a leader. An election takes under a second. The rest of
 // the time allows for a busy machine on which every process has just been restarted.
 const LeaderBound = 15 * time.Second
 
-// Availability measures the time without a leader and the time that dispatchers had no owner. A leader must be elected
-// within [LeaderBound] of the last fault.
-func Availability(changes []LeaderChange, placements []PlacementInterval, healed int64) *Report {
-	r := &Report{Check: "a leader is elected after the last fault", Spreads: map[string]Histogram{}, Timely: true}
-	withoutLeader, longest := Histogram{}, int64(0)
+// Availability measures the time without a leader. A leader must be elected within [LeaderBound] of the last fault.
+func Availability(changes []LeaderChange, healed int64) *Report {
+	r := &Report{Check: "a leader is elected after the last fault", Timely: true}
+	longest := int64(0)
 	electedAfter := int64(-1)
 	for i, change := range changes {
 		r.Looked++
@@ -34,9 +25,7 @@ func Availability(changes []LeaderChange, placements []PlacementInterval, healed
 			electedAfter = max(0, change.At-healed)
 		}
 		if change.Leader == "" && i+1 < len(changes) && changes[i+1].Leader != "" {
-			leaderless := changes[i+1].At - leaderlessSince(changes, i)
-			withoutLeader.Add(leaderless)
-			longest = max(longest, leaderless)
+			longest = max(longest, changes[i+1].At-leaderlessSince(changes, i))
 		}
 	}
 	switch {
@@ -46,8 +35,6 @@ func Availability(changes []LeaderChange, placements []PlacementInterval, healed
 	case electedAfter > int64(LeaderBound):
 		r.violateAt(healed, "a leader was elected %v after the last fault; %v is the bound", time.Duration(electedAfter), LeaderBound)
 	}
-	r.Spreads["without a leader ns"] = withoutLeader
-	r.Spreads["dispatcher without an owner ns"] = unowned(placements)
 	r.figure("longest without a leader ms", longest/int64(time.Millisecond))
 	r.figure("leader after the last fault ms", electedAfter/int64(time.Millisecond))
 	return r
@@ -59,19 +46,4 @@ func leaderlessSince(changes []LeaderChange, i int) int64 {
 		i--
 	}
 	return changes[i].At
-}
-
-// unowned returns a histogram of the times between each dispatcher's consecutive placements.
-func unowned(placements []PlacementInterval) Histogram {
-	sorted := slices.Clone(placements)
-	slices.SortFunc(sorted, func(a, b PlacementInterval) int {
-		return cmp.Or(cmp.Compare(a.Dispatcher, b.Dispatcher), cmp.Compare(a.Began, b.Began))
-	})
-	gaps := Histogram{}
-	for i := 1; i < len(sorted); i++ {
-		if before := sorted[i-1]; before.Dispatcher == sorted[i].Dispatcher && before.Ended != 0 && sorted[i].Began != 0 {
-			gaps.Add(max(0, sorted[i].Began-before.Ended))
-		}
-	}
-	return gaps
 }

@@ -18,68 +18,6 @@ func (p position) compare(q position) int {
 	return cmp.Or(cmp.Compare(p.ts, q.ts), cmp.Compare(p.stage, q.stage))
 }
 
-// BarrierOrder checks a changefeed's barriers against the sink and agent ledgers. Each barrier must be written once, in log
-// order, after all earlier rows and before any later row, and before any dispatcher passes it. A sync point is expected at each
-// multiple of every in (from, to).
-//
-// Unlike [Barriers], it does not need the cluster's records, and assumes that every barrier affects all tables.
-func BarrierOrder(feed string, entries []evidence.Entry, steps []evidence.Step, every, from, to uint64) *Report {
-	r := &Report{Check: "barriers are written once and in order"}
-	written := writtenBarriers(r, feed, entries)
-	r.Looked += len(written)
-	for ts := (from/every + 1) * every; ts < to; ts += every {
-		if !slices.ContainsFunc(written, func(p position) bool { return p.ts == ts }) {
-			r.violate("%s: the sync point at %d was never written", feed, ts)
-		}
-	}
-	r.figure("events written", int64(len(written)))
-	r.figure("events asked for again after they had been written", repeatedBarriers(entries))
-	passes(r, feed, steps)
-	return r
-}
-
-// writtenBarriers returns the barriers that the sink has written, and checks their order against each other and against the
-// rows. The entries must be in commit order.
-func writtenBarriers(r *Report, feed string, entries []evidence.Entry) []position {
-	var written []position
-	furthest := position{} // highest position written
-	for _, e := range entries {
-		at := position{e.TS, e.Stage}
-		newest := position{}
-		if n := len(written); n > 0 {
-			newest = written[n-1]
-		}
-		switch {
-		case e.Op == "ddl" && at.compare(newest) <= 0:
-			r.violate("%s: entry %d is the barrier at %d, written after that at %d", feed, e.ID, at.ts, newest.ts)
-		case e.Op == "ddl":
-			if furthest.compare(at) > 0 {
-				r.violate("%s: entry %d is the barrier at %d, written after rows at %d", feed, e.ID, at.ts, furthest.ts)
-			}
-			written = append(written, at)
-		case e.Op == "write":
-			r.Looked++
-			if e.Rows > 0 && at.compare(newest) <= 0 {
-				r.violate("%s, %s: entry %d has rows up to %d, written after the barrier at %d", feed, e.Table, e.ID, at.ts, newest.ts)
-			}
-			if at.compare(furthest) > 0 {
-				furthest = at
-			}
-		}
-	}
-	return written
-}
-
-// repeatedBarriers counts the barrier writes that the sink recognized as repeats and did not apply again.
-func repeatedBarriers(entries []evidence.Entry) (n int64) {
-	for i := range entries {
-		if entries[i].Op == "ddl-known" {
-			n++
-		}
-	}
-	return n
-}
-
 // passes checks that no dispatcher passed a barrier before an agent recorded it as written.
 func passes(r *Report, feed string, steps []evidence.Step) {
 	type barrier struct {

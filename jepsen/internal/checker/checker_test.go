@@ -158,7 +158,7 @@ func TestGates(t *testing.T) {
 	overlap := gates(one, other)
 	broken(t, overlap, "could still write")
 	require.Equal(t, []int64{other.Begun}, overlap.Instants, "the violation is timed at the second owner's start")
-	require.Negative(t, overlap.Spreads[checker.Margins].Buckets()[0])
+	require.EqualValues(t, 1, overlap.Figures[checker.Overlaps])
 
 	died := call("n1", 1, 10, 0, 0)
 	broken(t, gates(died, call("n2", 2, 55, 56, 57)), "could still write")
@@ -213,38 +213,6 @@ func TestSinkOrder(t *testing.T) {
 	clean(t, checker.Delivery("s", []evidence.Entry{first, first}, want))
 	broken(t, checker.Delivery("s", []evidence.Entry{first}, want), "the log has 4 changes, the sink accepted 2")
 	broken(t, checker.Delivery("s", []evidence.Entry{first, first, first}, want), "the sink accepted 6")
-}
-
-func TestEvents(t *testing.T) {
-	entry := func(id int64, op string, ts uint64, rows int64) evidence.Entry {
-		stage := int64(1)
-		if op != "write" {
-			stage = 3
-		}
-		return evidence.Entry{ID: id, Op: op, Table: "t", TS: ts, Stage: stage, Rows: rows}
-	}
-	step := func(kind, key string, at int64) evidence.Step {
-		return evidence.Step{Changefeed: "f", Run: 1, Kind: kind, Key: key, At: at}
-	}
-	events := func(steps []evidence.Step, entries ...evidence.Entry) *checker.Report {
-		return checker.BarrierOrder("f", entries, steps, 10, 5, 25)
-	}
-	good := []evidence.Entry{
-		entry(1, "write", 10, 2), entry(2, "ddl", 10, 0), entry(3, "ddl-known", 10, 0), entry(4, "write", 20, 1), entry(5, "write", 20, 0),
-		entry(6, "ddl", 20, 0), entry(7, "write", 21, 1),
-	}
-	r := events(nil, good...)
-	clean(t, r)
-	require.Equal(t, int64(2), r.Figures["events written"])
-	require.Equal(t, int64(1), r.Figures["events asked for again after they had been written"])
-	broken(t, events(nil, good[:5]...), "the sync point at 20 was never written")
-	broken(t, events(nil, append(good, entry(8, "ddl", 20, 0))...), "written after that at 20")
-	broken(t, events(nil, append(good, entry(8, "write", 20, 1))...), "after the barrier at 20")
-	broken(t, events(nil, good[0], entry(2, "write", 11, 0), good[1], good[5]), "after rows at 11")
-
-	clean(t, events([]evidence.Step{step("waiting", "10/sync", 1), step("passed", "10/sync", 4), step("written", "10/sync", 3)}, good...))
-	broken(t, events([]evidence.Step{step("passed", "10/sync", 3), step("written", "10/sync", 3)}, good...), "before it was written")
-	broken(t, events([]evidence.Step{step("passed", "10/sync", 4), step("written", "20/sync", 3)}, good...), "which was never written")
 }
 
 func TestContents(t *testing.T) {

@@ -73,6 +73,16 @@ func TestBarriers(t *testing.T) {
 	skipped.Result = "void"
 	broken(t, check([]checker.Barrier{events[0], events[1], skipped}, good...), "ended as void")
 
+	step := func(kind, key string, at int64) evidence.Step {
+		return evidence.Step{Changefeed: "f", Run: 1, Kind: kind, Key: key, At: at}
+	}
+	checkSteps := func(steps ...evidence.Step) *checker.Report {
+		return checker.Barriers("f", events, moved, good, steps, &log)
+	}
+	clean(t, checkSteps(step("waiting", "100/sync", 1), step("passed", "100/sync", 4), step("written", "100/sync", 3)))
+	broken(t, checkSteps(step("passed", "100/sync", 3), step("written", "100/sync", 3)), "before it was written")
+	broken(t, checkSteps(step("passed", "100/sync", 4), step("written", "200/sync", 3)), "which was never written")
+
 	// The sync point at 200 is skipped at entry 31.
 	skipped.Result, skipped.Granted = "skipped", 0
 	stalled := checker.Barrier{TS: 150, Result: "written", Statement: "TRUNCATE a", Opened: 20, Granted: 20, Written: 40, Ended: 41}
@@ -117,13 +127,12 @@ func TestAvailability(t *testing.T) {
 	second := int64(time.Second)
 	leaderChanges := []checker.LeaderChange{{At: second, Leader: "s1"}, {At: 3 * second}, {At: 4 * second, Leader: "s2"}}
 	check := func(healed int64, list ...checker.LeaderChange) *checker.Report {
-		return checker.Availability(list, []checker.PlacementInterval{{Dispatcher: 1, Began: 1, Ended: 5}, {Dispatcher: 1, Began: 9}}, healed)
+		return checker.Availability(list, healed)
 	}
 	r := check(5*second, leaderChanges...)
 	clean(t, r)
 	require.Equal(t, int64(1000), r.Figures["longest without a leader ms"])
 	require.Equal(t, int64(0), r.Figures["leader after the last fault ms"])
-	require.Len(t, r.Spreads["dispatcher without an owner ns"], 1)
 	r = check(3*second, leaderChanges...)
 	clean(t, r)
 	require.Equal(t, int64(1000), r.Figures["leader after the last fault ms"])

@@ -27,7 +27,7 @@ const Overlaps = "overlaps of owners"
 // LongestOverlap is the figure of [Gates] that holds the duration of the longest overlap.
 const LongestOverlap = "longest overlap ns"
 
-// Margins names the histogram of nanoseconds between consecutive owners in [Gates]. Overlaps are negative.
+// Margins names the figures for the nanoseconds between consecutive owners in [Gates].
 const Margins = "margin ns"
 
 // Gates checks that no two owners could write a range at the same time, and that writes were permitted only while the gate
@@ -41,7 +41,7 @@ func Gates(agents *evidence.Agents, incarnations []cluster.Incarnation) *Report 
 // Owners is the part of [Gates] that compares the owners of a range. It needs no record of the gates' transitions.
 func Owners(agents *evidence.Agents, incarnations []cluster.Incarnation) *Report {
 	r := &Report{Check: "one writer per range"}
-	m := margins{all: Histogram{}}
+	var m margins
 	tables := map[sinkTable][]*OwnershipInterval{}
 	for _, t := range OwnershipIntervals(agents, incarnations) {
 		at := sinkTable{t.Sink, t.Table}
@@ -53,7 +53,6 @@ func Owners(agents *evidence.Agents, incarnations []cluster.Incarnation) *Report
 	if m.overlaps > 0 {
 		r.figure(LongestOverlap, m.longest)
 	}
-	r.Spreads = map[string]Histogram{Margins: m.all}
 	return r
 }
 
@@ -62,19 +61,17 @@ type margins struct {
 	apart    []int64
 	overlaps int64
 	longest  int64
-	all      Histogram
 }
 
 // follow compares an owner's interval with those of the earlier epochs that share keys with it.
 func (m *margins) follow(r *Report, earlier []*OwnershipInterval, next *OwnershipInterval) {
-	apart, least := int64(math.MaxInt64), int64(math.MaxInt64)
+	apart := int64(math.MaxInt64)
 	for _, before := range earlier {
 		if !before.Span.Overlaps(next.Span) {
 			continue
 		}
 		r.Looked++
 		gap := next.From - before.To
-		least = min(least, gap)
 		switch {
 		case before.Epoch == next.Epoch:
 			r.violateAt(next.From, "%s at %s: epoch %v was used by %s and by %s", next.Table, next.Sink, next.Epoch, before, next)
@@ -88,9 +85,6 @@ func (m *margins) follow(r *Report, earlier []*OwnershipInterval, next *Ownershi
 	}
 	if apart != math.MaxInt64 {
 		m.apart = append(m.apart, apart)
-	}
-	if least != math.MaxInt64 {
-		m.all.Add(least)
 	}
 }
 

@@ -13,7 +13,6 @@ type FaultInterval struct{ Begun, Mended int64 }
 // the check ignores requests that were in flight during a fault or within one timeout after it.
 func PlannedRestarts(ops []*history.Operation, faults []FaultInterval, timeout time.Duration) *Report {
 	r := &Report{Check: "planned restarts cause no client timeouts"}
-	took := Histogram{}
 	excluded := int64(0)
 	for _, op := range ops {
 		overlapsFault := false
@@ -25,13 +24,11 @@ func PlannedRestarts(ops []*history.Operation, faults []FaultInterval, timeout t
 			continue
 		}
 		r.Looked++
-		took.Add(op.Return - op.Call)
 		if !op.Answer.Outcome.Acknowledged() {
 			r.violateAt(op.Return, "request %s by %s had no response after %v: %s %s",
 				op.Request, op.Client, time.Duration(op.Return-op.Call), op.Answer.Brief(), op.Answer.Message)
 		}
 	}
-	r.Spreads = map[string]Histogram{"time to answer ns": took}
 	r.figure("requests that met a fault and do not count", excluded)
 	return r
 }

@@ -15,8 +15,6 @@ type Report struct {
 	Instants []int64 `json:"instants,omitempty"`
 	// Figures are named measurements.
 	Figures map[string]int64 `json:"figures,omitempty"`
-	// Spreads are named histograms.
-	Spreads map[string]Histogram `json:"spreads,omitempty"`
 	// Timely is set if the check's violations are only missed deadlines, which an overloaded machine can cause.
 	Timely bool `json:"timely,omitempty"`
 }

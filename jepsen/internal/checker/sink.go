@@ -95,9 +95,6 @@ func Delivery(sink string, entries []evidence.Entry, want *changelog.Replica) *R
 		}
 	}
 	r.figure("changes delivered", total)
-	if want.Skipped > 0 {
-		r.figure("changes made while their table was out of the changefeed", want.Skipped)
-	}
 	return r
 }
 

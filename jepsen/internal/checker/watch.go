@@ -42,16 +42,8 @@ func Watches(seen, final []WatchObservation) *Report {
 		got[at] = append(got[at], s)
 	}
 	watchers := map[string]bool{}
-	late := Histogram{}
-	first := map[uint64]int64{}
 	for _, s := range seen {
 		watchers[s.Watcher] = true
-		if at, there := first[s.Seq]; !there || s.At < at {
-			first[s.Seq] = s.At
-		}
-	}
-	for _, s := range seen {
-		late.Add(s.At - first[s.Seq])
 	}
 	for _, watcher := range slices.Sorted(maps.Keys(watchers)) {
 		for d, changes := range want {
@@ -60,7 +52,6 @@ func Watches(seen, final []WatchObservation) *Report {
 			compareWatch(r, watcher, d, got[follower{watcher, d}], changes)
 		}
 	}
-	r.Spreads = map[string]Histogram{"seen after the first watcher ns": late}
 	r.figure("watchers", int64(len(watchers)))
 	r.figure("changes of owner", int64(len(final)))
 	return r

@@ -13,7 +13,6 @@ type WatermarkSample struct {
 // Watermark checks that the watermark never decreases, and that the sink accepts no rows below a watermark already reported.
 func Watermark(feed string, samples []WatermarkSample, entries []evidence.Entry) *Report {
 	r := &Report{Check: "the watermark passes only delivered changes"}
-	lag := Histogram{}
 	highest, next := WatermarkSample{}, 0
 	for i := range entries {
 		e := &entries[i]
@@ -35,11 +34,7 @@ func Watermark(feed string, samples []WatermarkSample, entries []evidence.Entry)
 		if samples[i].TS < samples[i-1].TS {
 			r.violateAt(samples[i].At, "%s: the watermark went back from %d to %d", feed, samples[i-1].TS, samples[i].TS)
 		}
-		if samples[i].TS > samples[i-1].TS {
-			lag.Add(samples[i].At - samples[i-1].At)
-		}
 	}
-	r.Spreads = map[string]Histogram{"time between watermarks ns": lag}
 	r.figure("watermarks told", int64(len(samples)))
 	return r
 }

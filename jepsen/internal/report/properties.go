@@ -12,7 +12,7 @@ func Properties() map[string]string {
 		"each epoch starts at most once":                     "An epoch starts once, on its assigned node.",
 		"one writer per range":                               "An epoch's last permitted write precedes the first sink call of the next.",
 		"tokens at the sink never go back":                   "The sink accepts no write from an owner after a newer one claimed the range.",
-		"each change is delivered once":                      "The sink accepts as many changes as each table had while in the changefeed.",
+		"each change is delivered once":                      "The sink accepts as many changes as each table had.",
 		"sink rows match the change log":                     "Every row equals the result of an independent replay of the log.",
 		"the replica equals the upstream, row by row":        "Both databases give the same text for every column of every row.",
 		"tables are equal whenever health is ok":             "After a fault of the sink, a table differs only while a problem is reported.",

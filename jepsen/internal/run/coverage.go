@@ -15,7 +15,7 @@ import (
 // Sometimes prefixes the counts that may be zero in one run but not over a whole soak.
 const Sometimes = "sometimes "
 
-// checkAvailability measures for how long there was no leader and no owner.
+// checkAvailability measures for how long there was no leader.
 func checkAvailability(_ context.Context, dir string, s *Summary) error {
 	setting, err := ReadSetting(dir)
 	if err != nil {
@@ -25,15 +25,7 @@ func checkAvailability(_ context.Context, dir string, s *Summary) error {
 	if err != nil {
 		return err
 	}
-	owners, err := jsonfile.ReadLines[Placement](filepath.Join(dir, "owners.jsonl"))
-	if err != nil {
-		return err
-	}
-	var placements []checker.PlacementInterval
-	for _, o := range owners {
-		placements = append(placements, checker.PlacementInterval{Dispatcher: o.Dispatcher, Began: o.Began, Ended: o.Ended})
-	}
-	s.add(checker.Availability(leaders, placements, setting.Mended))
+	s.add(checker.Availability(leaders, setting.Mended))
 	return nil
 }
 

@@ -88,12 +88,6 @@ func merge(into, r *checker.Report) {
 	into.Timely = into.Timely && r.Timely
 	into.Violations = append(into.Violations, r.Violations...)
 	into.Instants = append(into.Instants, r.Instants...)
-	for name, histogram := range r.Spreads {
-		if into.Spreads == nil {
-			into.Spreads = map[string]checker.Histogram{}
-		}
-		into.Spreads[name] = into.Spreads[name].Plus(histogram)
-	}
 	for name, value := range r.Figures {
 		old, there := into.Figures[name]
 		switch {

@@ -116,8 +116,8 @@ func TestARunWithoutALeaderOrConvergenceIsNotRetried(t *testing.T) {
 		report  *checker.Report
 		retried bool
 	}{
-		"no leader":        {checker.Availability([]checker.LeaderChange{{Leader: "s1"}, {At: 1}}, nil, 2), false},
-		"a late leader":    {checker.Availability([]checker.LeaderChange{{}, {At: late, Leader: "s1"}}, nil, 2), true},
+		"no leader":        {checker.Availability([]checker.LeaderChange{{Leader: "s1"}, {At: 1}}, 2), false},
+		"a late leader":    {checker.Availability([]checker.LeaderChange{{}, {At: late, Leader: "s1"}}, 2), true},
 		"no convergence":   {checker.Progress(&checker.Convergence{Ended: 2, Bound: 1, Left: []checker.PendingWork{{What: "a barrier"}}}), false},
 		"late convergence": {checker.Progress(&checker.Convergence{Ended: 2, Bound: 1}), true},
 	} {
