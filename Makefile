@@ -153,7 +153,6 @@ fuzz: ## fuzz every fuzz target for FUZZTIME=30s (ONLY=DIRECTORY:TARGET)
 
 bench.speed = cd bench && go run ./speed -weir ../bin/weir -etcd "$$(go tool -n server)" -docs ../docs/internals
 bench.rows = cd bench && go run ./rows -weir ../bin/weir -docs ../docs/internals
-bench.availability = cd bench && go run ./availability -weir ../bin/weir
 bench.apply = go test ./fsm -run '^$$' -bench '^Benchmark(Move|View)$$'
 bench.console = $(NODE_MODULES) && cd bench && go test -tags full,nightly ./speed -run '^$$' -bench '^BenchmarkConsole$$' -benchtime 1x
 bench.hot-path = go test -tags full ./shards/internal/hotpath -run '^$$' -bench . -benchtime 1x -timeout 30m
@@ -163,7 +162,7 @@ bench.scheduler = go test ./leader/scheduler/internal/schedbench -run '^$$' -ben
 NODE_MODULES = npm ci --prefix api/console
 
 .PHONY: bench
-bench: build ## run a benchmark of docs/internals/performance.md (ONLY=hot-path, wake, speed, rows, availability, apply, console, triggers or scheduler)
+bench: build ## run a benchmark of docs/internals/performance.md (ONLY=hot-path, wake, speed, rows, apply, console, triggers or scheduler)
 	$(call part) $(ARGS)
 
 .PHONY: packages
