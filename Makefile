@@ -101,8 +101,8 @@ ci: ## run the steps of CI: test, test-full, jepsen, upgrade, lint, compatibilit
 	.ci/steps $(ONLY)
 
 .PHONY: compatibility
-compatibility: build ## check that the APIs, the CLI and the Helm chart keep what the newest release's manual shows, or that upgrade.md has a step
-	.ci/compatibility
+compatibility: build ## check the newest release's examples, protobuf API, CLI and chart against this tree; upgrade.md must name each break (ONLY=go)
+	.ci/compatibility $(ONLY)
 
 .PHONY: jepsen
 jepsen: build ## run replication and a shard group under faults for a few minutes (as root; ARGS=--help lists the longer runs)

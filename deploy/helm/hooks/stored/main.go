@@ -1,6 +1,6 @@
 // Stored prints what the chart's hooks store in Kubernetes during an installation, a change of the servers and a restore.
 //
-// `make compatibility` runs it in the working tree and in that of a release, and compares the output. It must compile in both.
+// `make compatibility` compares its output with that of the newest release's copy, so the steps must keep their names and values.
 package main
 
 import (
