@@ -277,15 +277,3 @@ func (p *Process) Incarnations() []Incarnation {
 	defer p.mu.Unlock()
 	return append([]Incarnation(nil), p.incarnations...)
 }
-
-// Pause suspends the process for d.
-func (p *Process) Pause(ctx context.Context, d time.Duration) error {
-	if err := p.Freeze(); err != nil {
-		return err
-	}
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return p.Thaw()
-}

@@ -125,7 +125,7 @@ func TestLedgerTailShowsUnfinishedCalls(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, busy)
 	for since, want := range map[int64]int{0: 2, 7: 1, 30: 0} {
-		n, err := evidence.UnfinishedSince(path, since)
+		n, err := evidence.InFlightSince(path, since, 100)
 		require.NoError(t, err)
 		require.Equal(t, want, n, "since %d", since)
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"os"
 	"slices"
 )
@@ -44,14 +43,6 @@ func LastIsAttempt(path string) (bool, error) {
 	raw = bytes.TrimSuffix(raw, []byte("\n"))
 	return bytes.HasPrefix(raw[bytes.LastIndexByte(raw, '\n')+1:], []byte(`{"event":"attempt"`)), nil
 }
-
-// UnfinishedSince counts the unfinished calls in an agent's ledger since the given time.
-func UnfinishedSince(path string, since int64) (int, error) {
-	return InFlightSince(path, since, math.MaxInt64)
-}
-
-// InFlightAt is InFlightSince without a lower bound, so it includes the calls that killed processes left unfinished.
-func InFlightAt(path string, at int64) (int, error) { return InFlightSince(path, 0, at) }
 
 // InFlightSince counts an agent's sink calls that began in [since, at] and had not returned by at. It reads only the end of
 // the ledger, so at must be within the last few seconds.

@@ -9,7 +9,6 @@ import (
 	"runtime"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -35,7 +34,6 @@ type Net struct {
 	byAddress map[netip.Addr]endpoint
 	seed      uint64
 	running   sync.WaitGroup
-	passed    atomic.Int64
 
 	mu        sync.Mutex
 	rules     []*rule
@@ -187,9 +185,6 @@ func (n *Net) Apply(rules ...Rule) (lift func() []int64) {
 	}
 }
 
-// Passed counts the packets that were delivered.
-func (n *Net) Passed() int64 { return n.passed.Load() }
-
 // forwardFrom forwards a host's outbound packets until its device is closed.
 func (n *Net) forwardFrom(from *host) {
 	buffer := make([]byte, 1<<16)
@@ -255,6 +250,5 @@ func (n *Net) decide(d direction, p *packet, size int, now time.Time) (f effect)
 }
 
 func (n *Net) write(to *host, raw []byte) {
-	n.passed.Add(1)
 	_, _ = to.port.Write(raw) // a full queue drops packets, as in a real switch
 }

@@ -21,8 +21,6 @@ type feed struct {
 	// syncPointEvery is the sync point interval, or 0 for none.
 	every uint64
 	log   *changelog.Writer
-	// seed is added to the seed of the run.
-	seed uint64
 	// sink is the URI of the sink. The default is a SQLite file.
 	sink string
 	// unfenced tells Weir that the sink checks no tokens, so that Weir must separate owners by leases alone. The sink in fact
@@ -46,7 +44,7 @@ func (f *feed) write(ctx context.Context) error { return workload.Feed(ctx, f.lo
 
 // create creates a change log with a row in each table, and its changefeed.
 func (h *harness) create(ctx context.Context, f *feed) (err error) {
-	f.log, err = changelog.Create(h.path(f.logFile()), f.tables, h.options.Seed+f.seed)
+	f.log, err = changelog.Create(h.path(f.logFile()), f.tables, h.options.Seed)
 	if err != nil {
 		return err
 	}

@@ -51,13 +51,6 @@ type Contest struct {
 	requests map[uint64]int
 }
 
-// Asked returns the number of dispatchers that have received requests.
-func (c *Contest) Asked() int {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return len(c.requests)
-}
-
 // Run replaces exhausted tables until ctx is done.
 func (c *Contest) Run(ctx context.Context) error {
 	dropped, added := map[string]bool{}, 0

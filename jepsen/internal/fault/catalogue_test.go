@@ -11,7 +11,6 @@ func TestEveryKindIsDescribed(t *testing.T) {
 	for _, k := range Catalogue() {
 		require.False(t, names[k.Name], "%s is there twice", k.Name)
 		names[k.Name] = true
-		require.Contains(t, Table(), "| `"+k.Name+"` |")
 		require.NotEmpty(t, k.Does, k.Name)
 		require.NotEmpty(t, k.Family, k.Name)
 		require.NotNil(t, k.Begin, k.Name)

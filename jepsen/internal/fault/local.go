@@ -2,8 +2,6 @@ package fault
 
 import (
 	"context"
-	"fmt"
-	"strings"
 
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/disk"
@@ -31,13 +29,3 @@ func LocalEnvironment() *Environment {
 
 // Unavailable returns why the kind is unavailable in s, or "".
 func (k *Kind) Unavailable(env *Environment) string { return k.missing(env) }
-
-// Table renders the catalogue as a Markdown table.
-func Table() string {
-	var b strings.Builder
-	b.WriteString("| kind | family | effect | mechanism |\n|---|---|---|---|\n")
-	for _, k := range Catalogue() {
-		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", k.Name, k.Family, k.Does, k.How)
-	}
-	return b.String()
-}
