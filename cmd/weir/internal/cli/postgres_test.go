@@ -51,7 +51,6 @@ func withAndWithoutAgent(t *testing.T, test func(*testing.T, *postgresRig)) {
 func newPostgresRig(t *testing.T) *postgresRig {
 	source, path := database.New(t, database.Logical), filepath.Join(t.TempDir(), "sink.db")
 	r := &postgresRig{rig: newScriptedRig(t), source: source.URL(), sink: "sqlite:" + path}
-	r
 	var err error
 	r.db, err = source.Open()
 	require.NoError(t, err)

@@ -65,7 +65,7 @@ type scriptedLog struct {
 	beforeRead atomic.Pointer[func()]
 }
 
-// newScriptedRig starts an API server on a scriptedLog, at feature level 1.
+// newScriptedRig starts an API server on a scriptedLog, at the highest feature level.
 func newScriptedRig(t *testing.T) *rig {
 	t.Helper()
 	return newScriptedRigAt(t, fsm.HighestLevel)
