@@ -190,7 +190,7 @@ func TestEveryErrorOfTheAPISurvivesTheWire(t *testing.T) {
 		{server.Fenced, codes.Unavailable, "SERVER_FENCED", client.NotProposed, false},
 		{server.NotReady, codes.Unavailable, "NOT_READY", client.NotProposed, true},
 		{apierror.LevelTooLow, codes.Unavailable, "FEATURE_LEVEL_TOO_LOW", client.NotProposed, true},
-		{apierror.NodeTooOld, codes.FailedPrecondition, "NODE_TOO_OLD", client.Rejected, false},
+		{apierror.NodeTooOld, codes.InvalidArgument, "NODE_TOO_OLD", client.Invalid, false},
 		{server.BadRequest, codes.InvalidArgument, "MALFORMED", client.Invalid, false},
 		{server.TooLarge, codes.InvalidArgument, "COMMAND_TOO_LARGE", client.Invalid, false},
 		{server.WrongCluster, codes.FailedPrecondition, "WRONG_CLUSTER", client.Rejected, false},

@@ -171,6 +171,9 @@ func (s *Server) Session(
 	if rejection := s.sessionRejection(lead, hello); rejection != nil {
 		return leader.Send(session.FromLeader{Close: rejection})
 	}
+	if s.isWorker(&hello) && hasUnsafeLibrary(ctx, &hello) {
+		return s.toStatus(unsafeLibraryError(hello.Node), false).Err()
+	}
 	if !s.claimHedge(handle, hedgeOf(ctx)) {
 		return leader.Send(session.FromLeader{Close: &session.Close{
 			Reason: outcome.ReasonSessionDuplicate, Text: "the leader has already accepted this session over another connection",

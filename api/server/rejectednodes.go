@@ -36,6 +36,8 @@ func turnsAwayNode(caller identity.Identity, method string, req any, f *failure)
 		return true
 	case method == weirv1.Groups_CreateGroup_FullMethodName:
 		return isNode && f.reason != fsm.GroupExists.String()
+	case f.reason == outcome.ReasonNodeTooOld:
+		return method == weirv1.NodeSession_Session_FullMethodName
 	case f.reason == outcome.ReasonPermissionDenied: // a person may also try other commands with a node's certificate
 		return method == weirv1.NodeSession_Session_FullMethodName || isNode && groupNamedBy(req) != ""
 	default:

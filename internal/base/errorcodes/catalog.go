@@ -545,7 +545,11 @@ var catalog = []section{
 			"Choose another node.",
 		},
 		{"WRONG_CLUSTER", "The server belongs to another cluster.", "Correct `--servers` or `--cluster`."},
-		{"NODE_TOO_OLD", "A node reads PostgreSQL and declares no version, or polls for tasks without all capabilities of an agent.", "Upgrade it."},
+		{
+			"NODE_TOO_OLD",
+			"A worker's library is too old to be fenced, or a node reads PostgreSQL and declares no version, or it polls for tasks without all capabilities.",
+			"Upgrade it.",
+		},
 		{"PROTOCOL_UNKNOWN SPEC_MISMATCH", "Processes disagree on the protocol or on a barrier.", "Run one version everywhere."},
 		{
 			"LEASE_TOO_LONG LEASE_TOO_SHORT PERIOD_NOT_POSITIVE NEGATIVE_ALLOWANCE",

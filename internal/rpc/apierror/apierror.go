@@ -77,7 +77,7 @@ const (
 	StateDiffers
 	// LevelTooLow: not proposed; the state is below fsm.MinLevel.
 	LevelTooLow
-	// NodeTooOld: the node runs a release that this server cannot work with.
+	// NodeTooOld: the node runs a release that this server cannot work with. Its class is invalid, because that ends a worker of any release.
 	NodeTooOld
 )
 
@@ -143,7 +143,7 @@ var kinds = map[Kind]Info{ //nolint:gochecknoglobals // a constant table
 		"the cluster's feature level is too low for this version", "start every server with this version",
 	},
 	NodeTooOld: {
-		outcome.ReasonNodeTooOld, codes.FailedPrecondition, outcome.Rejected, 0,
+		outcome.ReasonNodeTooOld, codes.InvalidArgument, outcome.Invalid, 0,
 		"the node runs a release that is too old for this server", "upgrade it",
 	},
 	BadRequest: {
