@@ -7,9 +7,6 @@ import (
 	"path/filepath"
 	"strings"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
@@ -64,8 +61,7 @@ func permanent(err error) bool {
 	case "PERMISSION_DENIED", "WRONG_CLUSTER", "PROTOCOL_UNKNOWN", reasonFeatureLevel, fsm.ChangefeedExists.String(), fsm.GroupResized.String():
 		return true
 	}
-	oldServer := e.Class == client.Fault && status.Code(e.Err) == codes.Unimplemented
-	return e.Class == client.Invalid || isCertificateError(err) && e.Class == client.Rejected || oldServer
+	return e.Class == client.Invalid || isCertificateError(err) && e.Class == client.Rejected
 }
 
 func isCertificateError(err error) bool {

@@ -1,11 +1,12 @@
 package shards
 
 import (
-	"context"
 	"os"
 	"slices"
 	"strings"
 	"sync"
+
+	"golang.org/x/sync/semaphore"
 
 	"github.com/weir-project/weir/api/client"
 )
@@ -24,7 +25,7 @@ type connection struct {
 	*client.Client
 
 	addresses            []string
-	registering, opening slots
+	registering, opening *semaphore.Weighted
 
 	users int // guarded by connections.mu
 }
@@ -72,7 +73,7 @@ func (p *connections) acquire(config client.Config) (_ *connection, release func
 		i = len(p.open[key])
 		p.open[key] = append(p.open[key], &connection{
 			Client: api, addresses: config.Addresses,
-			registering: make(slots, concurrentAttempts), opening: make(slots, concurrentAttempts),
+			registering: semaphore.NewWeighted(concurrentAttempts), opening: semaphore.NewWeighted(concurrentAttempts),
 		})
 	}
 	c := p.open[key][i]
@@ -97,17 +98,3 @@ func (p *connections) removeUser(key connectionKey, c *connection) (last bool) {
 	}
 	return true
 }
-
-// slots is a semaphore.
-type slots chan struct{}
-
-func (s slots) acquire(ctx context.Context) error {
-	select {
-	case s <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}
-
-func (s slots) release() { <-s }

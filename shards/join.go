@@ -45,10 +45,10 @@ type groupDialer struct {
 
 // Register implements noderuntime.Dialer.
 func (d *groupDialer) Register(ctx context.Context, r session.Registration) (session.Registered, error) {
-	if err := d.api.registering.acquire(ctx); err != nil {
+	if err := d.api.registering.Acquire(ctx, 1); err != nil {
 		return session.Registered{}, fmt.Errorf("wait for the registrations of this process's other workers: %w", err)
 	}
-	defer d.api.registering.release()
+	defer d.api.registering.Release(1)
 	registered, err := d.join(ctx, r)
 	if err == nil {
 		d.proof.record(r.Node, registered.Incarnation)
@@ -82,17 +82,6 @@ func (d *groupDialer) join(ctx context.Context, r session.Registration) (session
 	if err != nil {
 		return session.Registered{}, err
 	}
-	if registered.Group != r.Group {
-		// The server has registered an ordinary node, and would send it changefeeds. If the goodbye fails, that node expires.
-		_ = d.Goodbye(ctx, fsm.Goodbye{Node: r.Node, Incarnation: registered.Incarnation})
-		return session.Registered{}, &client.Error{
-			Class: client.Rejected, Reason: reasonFeatureLevel,
-			Message: "the servers do not support shard groups; upgrade every server, then run weir cluster upgrade",
-		}
-	}
-	if registered.FailsafeMS < r.FailsafeMS {
-		d.config.Logger.Warn("failsafe mode is off, because it needs feature level 6; run weir cluster upgrade, and then restart this worker")
-	}
 	generation := registered.Incarnation.Generation()
 	switch {
 	case exists || first:
@@ -112,10 +101,10 @@ func (d *groupDialer) join(ctx context.Context, r session.Registration) (session
 // Open implements noderuntime.Dialer. While the lease or failsafe mode lasts, no error is permanent: it may come from one misconfigured
 // server, or from a proxy that has lost its servers.
 func (d *groupDialer) Open(ctx context.Context, hello session.Hello) (session.NodeStream, error) {
-	if err := d.api.opening.acquire(ctx); err != nil {
+	if err := d.api.opening.Acquire(ctx, 1); err != nil {
 		return nil, fmt.Errorf("wait for the sessions of this process's other workers: %w", err)
 	}
-	defer d.api.opening.release()
+	defer d.api.opening.Release(1)
 	stream, err := d.Dialer.Open(ctx, hello)
 	if permanent(err) && !isCertificateError(err) && d.node.Current().Gate.Allow(0) != nil && !d.node.Current().InFailsafe() {
 		d.fail(err)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/semaphore"
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -40,10 +41,8 @@ func TestPermanentErrorsEndTheWorker(t *testing.T) {
 	}
 	const get, register = weirv1.Groups_GetGroup_FullMethodName, weirv1.NodeSession_Register_FullMethodName
 	for want, failures := range map[string]map[string]error{
-		"PERMISSION_DENIED":           {get: rejection("PERMISSION_DENIED")},
-		"FEATURE_LEVEL: no":           {register: rejection("FEATURE_LEVEL")},
-		"upgrade every server":        {get: status.Error(codes.Unimplemented, "unknown service")},
-		"do not support shard groups": {}, // the response to Register names no group
+		"PERMISSION_DENIED": {get: rejection("PERMISSION_DENIED")},
+		"FEATURE_LEVEL: no": {register: rejection("FEATURE_LEVEL")},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			server := grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
@@ -101,7 +100,7 @@ func TestWorkerCreatesItsGroupOnlyAtFirstAndAfterARestore(t *testing.T) {
 	cluster, config := &restorable{}, Config{Group: "g", Count: 1, Logger: hclog.NewNullLogger()}
 	dialer := &groupDialer{
 		Dialer: cluster, config: config, group: &groupPresence{config: config, groups: cluster},
-		api: &connection{registering: make(slots, 1)}, proof: &exitProof{},
+		api: &connection{registering: semaphore.NewWeighted(1)}, proof: &exitProof{},
 	}
 	for _, step := range []struct {
 		name       string

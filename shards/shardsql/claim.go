@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/shards/internal/sqlfence"
@@ -35,7 +37,7 @@ var errClaimBlocked = errors.New("SHARD_CLAIM_BLOCKED")
 type claim struct {
 	shard *worker.Shard
 	began time.Duration
-	lock  semaphore                      // held by the call that advances the claim
+	lock  *semaphore.Weighted            // held by the call that advances the claim
 	owner atomic.Pointer[sqlfence.Owner] // nil until the claim is complete
 
 	outage, rollbacks failedCalls
@@ -45,7 +47,7 @@ type claim struct {
 func claimOf(db *sql.DB, shard *worker.Shard) *claim {
 	c, _ := loadOrCreate(shard.Claims(), db, func() *claim {
 		return &claim{
-			shard: shard, began: shard.Worker().Node.Elapsed(), lock: make(semaphore, 1),
+			shard: shard, began: shard.Worker().Node.Elapsed(), lock: semaphore.NewWeighted(1),
 			outage: failedCalls{shard: shard}, rollbacks: failedCalls{shard: shard},
 			runners: runners{jobs: make(chan func()), ended: shard.Owned().Done()},
 		}
@@ -57,10 +59,10 @@ func (c *claim) age() time.Duration { return c.shard.Worker().Node.Elapsed() - c
 
 // complete claims the shard on first use. It leaves its connection in the link, so that the first transaction need not queue again.
 func (c *claim) complete(ctx context.Context, l *link) error {
-	if err := c.lock.acquire(ctx); err != nil {
+	if err := c.lock.Acquire(ctx, 1); err != nil {
 		return err
 	}
-	defer c.lock.release()
+	defer c.lock.Release(1)
 	if c.owner.Load() != nil {
 		return nil
 	}
@@ -114,10 +116,10 @@ func (c *claim) persist(ctx context.Context, l *link, owner *sqlfence.Owner) err
 // try works on the claim with one connection, and describes what still blocks it.
 func (c *claim) try(ctx context.Context, l *link, owner *sqlfence.Owner) (blocker string, err error) {
 	if l.db.Stats().MaxOpenConnections == 0 {
-		if err := l.claims.acquire(ctx); err != nil {
+		if err := l.claims.Acquire(ctx, 1); err != nil {
 			return "", err
 		}
-		defer l.claims.release()
+		defer l.claims.Release(1)
 	}
 	if err := l.connect(ctx); err != nil {
 		return "", err

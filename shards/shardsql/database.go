@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"weak"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/weir-project/weir/shards/internal/sqlfence"
 )
 
@@ -17,12 +19,12 @@ const maxClaims = 16
 
 // database is the state that all shards share for one pool. It must not refer to the pool, which could then never be collected.
 type database struct {
-	detecting semaphore
+	detecting *semaphore.Weighted
 	detected  atomic.Uint32 // a sqlfence.Dialect, or 0
-	claims    semaphore
+	claims    *semaphore.Weighted
 	// writer queues the shards at SQLite. It has one writer, and its busy handler polls, so shards that competed for the lock could
 	// starve each other.
-	writer semaphore
+	writer *semaphore.Weighted
 	warned atomic.Bool // of missing functions
 
 	horizons sync.Map // from sqlfence.Events to *sqlfence.Horizons
@@ -34,7 +36,7 @@ var databases sync.Map //nolint:gochecknoglobals // Do takes a plain *sql.DB, wh
 func databaseOf(db *sql.DB) *database {
 	key := weak.Make(db)
 	d, created := loadOrCreate(&databases, key, func() *database {
-		return &database{detecting: make(semaphore, 1), claims: make(semaphore, maxClaims), writer: make(semaphore, 1)}
+		return &database{detecting: semaphore.NewWeighted(1), claims: semaphore.NewWeighted(maxClaims), writer: semaphore.NewWeighted(1)}
 	})
 	if created {
 		runtime.AddCleanup(db, databases.Delete, any(key))
@@ -54,10 +56,10 @@ func loadOrCreate[V any](m *sync.Map, key any, create func() V) (value V, create
 func (d *database) dialect() sqlfence.Dialect { return sqlfence.Dialect(d.detected.Load()) }
 
 func (d *database) detect(ctx context.Context, db *sql.DB) error {
-	if err := d.detecting.acquire(ctx); err != nil {
+	if err := d.detecting.Acquire(ctx, 1); err != nil {
 		return err
 	}
-	defer d.detecting.release()
+	defer d.detecting.Release(1)
 	if d.dialect() != 0 {
 		return nil
 	}
@@ -79,7 +81,7 @@ func (l *link) awaitTurn(ctx context.Context) error {
 	if l.dialect() != sqlfence.SQLite || l.writing {
 		return nil
 	}
-	err := l.writer.acquire(ctx)
+	err := l.writer.Acquire(ctx, 1)
 	l.writing = err == nil
 	return err
 }
@@ -105,7 +107,7 @@ func (l *link) release() {
 		_ = l.conn.Close() // an error here must not make a commit look failed
 	}
 	if l.writing {
-		l.writer.release()
+		l.writer.Release(1)
 	}
 	l.conn, l.writing = nil, false
 }
@@ -118,17 +120,3 @@ func (l *link) releaseAfter(err error) {
 	}
 	l.release()
 }
-
-// semaphore is a lock whose waits end with their context.
-type semaphore chan struct{}
-
-func (s semaphore) acquire(ctx context.Context) error {
-	select {
-	case s <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-func (s semaphore) release() { <-s }

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/internal/sqlfence"
@@ -20,7 +22,7 @@ import (
 // db must lead to the database that the handlers write. Confirmations use one of its connections at a time, so give them a pool of their own
 // if the handlers can occupy all connections for seconds.
 func Failsafe(db *sql.DB, limit time.Duration) shards.Failsafe {
-	c := &confirmer{db: db, open: map[layoutID]*confirmation{}, asked: map[*sqlfence.Owner]time.Time{}, turn: make(semaphore, 1)}
+	c := &confirmer{db: db, open: map[layoutID]*confirmation{}, asked: map[*sqlfence.Owner]time.Time{}, turn: semaphore.NewWeighted(1)}
 	return shards.Failsafe{
 		Limit:   limit,
 		Claim:   func(ctx context.Context, s *shards.Shard) error { return standardPool(db).Claim(ctx, s) },
@@ -39,7 +41,7 @@ const (
 // confirmer confirms the claims of many shards with one query.
 type confirmer struct {
 	db   *sql.DB
-	turn semaphore
+	turn *semaphore.Weighted
 
 	mu    sync.Mutex
 	open  map[layoutID]*confirmation // the queries that have not begun. One that has could be older than a shard's question.
@@ -92,9 +94,9 @@ func (c *confirmer) run(ctx context.Context, w *worker.Worker, id layoutID, quer
 	l := link{database: databaseOf(c.db), db: c.db}
 	defer func() { l.releaseAfter(query.err) }()
 	_ = clock.Sleep(ctx, w.Timers, gatherFor)
-	query.err = c.turn.acquire(ctx)
+	query.err = c.turn.Acquire(ctx, 1)
 	if query.err == nil {
-		context.AfterFunc(ctx, c.turn.release) // also if the driver blocks beyond the deadline
+		context.AfterFunc(ctx, func() { c.turn.Release(1) }) // also if the driver blocks beyond the deadline
 		query.err = l.connect(ctx)
 	}
 	owners := c.begin(id, query)
