@@ -62,7 +62,7 @@ type Config struct {
 	// Lease is how long the worker keeps its shards without reaching the cluster's leader, and therefore also how long the shards
 	// of a lost worker have no owner, unless its exit can be proved. The default is 10 s, and the maximum 30 s.
 	Lease time.Duration
-	// Failsafe lets fenced work continue beyond the lease. Set it in all workers of a group, or in none. It needs feature level 6.
+	// Failsafe lets fenced work continue beyond the lease. Set it in all workers of a group, or in none.
 	Failsafe Failsafe
 	// ForbidDDL keeps package shardsql from creating or upgrading its tables and functions. Apply the output of `weir sql ddl` instead.
 	ForbidDDL bool

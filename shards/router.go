@@ -38,7 +38,7 @@ type Owner struct {
 	Token         uint64
 	// Count is as for a [Shard].
 	Count int
-	// Receipts is the worker's Config.Receipts. It is false if the worker has registered below feature level 6.
+	// Receipts is the worker's Config.Receipts.
 	Receipts bool
 }
 
@@ -85,7 +85,7 @@ func (r *Router) Close() {
 	<-r.done
 }
 
-// Cluster returns the id of the cluster that the router stays with. It is empty until a server newer than release 0.4.0 has responded.
+// Cluster returns the id of the cluster that the router stays with. It is empty until a server has responded.
 func (r *Router) Cluster() string { return r.api.Cluster() }
 
 // Owner returns the owner of the key's shard. In a group of named shards, the key is the shard's name. While the shard has no owner,

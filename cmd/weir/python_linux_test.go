@@ -111,8 +111,10 @@ func (c *remoteCluster) weir(code int, line string) string {
 func (c *remoteCluster) python(code int, args ...string) (wait func() string) {
 	script, err := filepath.Abs("../../examples/python/demo.py")
 	require.NoError(c.t, err)
+	source, err := filepath.Abs("../../sdk/python/src")
+	require.NoError(c.t, err)
 	cmd := exec.CommandContext(c.t.Context(), "/usr/bin/python3", append([]string{"-B", script}, args...)...)
-	p := process.Launch(c.t, c.as("ann.operator", cmd, "PYTHONPATH=generated"))
+	p := process.Launch(c.t, c.as("ann.operator", cmd, "PYTHONPATH="+source))
 	return func() string {
 		c.t.Helper()
 		p.RequireExit(c.t, code)
@@ -146,8 +148,6 @@ func (c *remoteCluster) slots() string {
 
 func TestPythonClientLeavesNoSlot(t *testing.T) {
 	c := startRemoteCluster(t)
-	generated, err := exec.Command("../../examples/python/generate", filepath.Join(c.dir, "generated")).CombinedOutput()
-	require.NoError(t, err, "%s", generated)
 	create := func(code int, table string) string {
 		return c.python(code, "create", "shop", c.source, c.sink, table, "4")()
 	}

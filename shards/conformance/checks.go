@@ -36,7 +36,6 @@ func basicChecks() []check {
 	return []check{
 		{"start", "An ordered shard runs, and heartbeats describe it.", nil, checkStart},
 		{"register", "A registration keeps its request id until it is decided.", rejectRegistrations, checkRegister},
-		{"old-server", "No session follows a response without the group.", func(t *trial) { t.forgetsGroup = true }, checkOldServer},
 		{"first-ack", "Work begins only after the first ack.", withholdAcks, checkFirstAck},
 		{"stop", "No write follows the final report.", nil, checkStop},
 		{"duplicate-order", "A pair is started at most once.", withholdReportAcks, checkDuplicateOrder},
@@ -91,13 +90,6 @@ func checkRegister(t *trial) {
 			t.violate("the attempt after NODE_LIVE has the same request id, so it would get the same rejection")
 		}
 	})
-}
-
-func checkOldServer(t *trial) {
-	t.await("register", func() bool { return len(t.registrations) > 0 })
-	if t.poll(2*observeFor, func() bool { return t.sessions > 0 }) {
-		t.fail("the worker has opened a session, although the response has no group")
-	}
 }
 
 func checkFirstAck(t *trial) {

@@ -69,7 +69,7 @@ func checkWarmUpFailure(t *trial) {
 		}
 	}
 	t.reply(onWarmUp, "0", "ok")
-	t.warmUp(2, warm) // below feature level 6, the same move continues
+	t.warmUp(3, warm)
 }
 
 func checkWarmUpDiscard(t *trial) {

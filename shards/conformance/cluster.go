@@ -39,7 +39,6 @@ type cluster struct {
 
 	// What the cluster does.
 	withholdsAcks, withholdsReportAcks bool
-	forgetsGroup                       bool    // as the servers of release 0.2.0 do
 	rejections                         []error // of the next registrations
 	generation, term, index            uint64
 	ackTerm                            uint64 // replaces term in acks
@@ -156,9 +155,6 @@ func (c *cluster) Register(_ context.Context, r *weirv1.RegisterRequest) (respon
 		c.heartbeats, c.outbox = nil, nil
 		response = &weirv1.RegisterResponse{
 			Cluster: clusterID, Incarnation: c.incarnation, LeaseMs: r.GetLeaseMs(), TickMs: 50, HeartbeatMs: r.GetLeaseMs() / 10, Group: Group,
-		}
-		if c.forgetsGroup {
-			response.Group = ""
 		}
 		if c.shortensLease {
 			response.LeaseMs -= r.GetLeaseMs() / 5

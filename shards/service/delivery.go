@@ -121,7 +121,7 @@ func (f *forwarder) attempt(ctx context.Context, out outgoingRequest) (shards.Ro
 	route, _, err := f.router.Route(out.key)
 	owner, n := route.Owner, nestingOf(ctx)
 	if n != outermost && route.StoppingAddress != "" {
-		owner.Node, owner.Address, owner.Receipts = "at "+route.StoppingAddress, route.StoppingAddress, true
+		owner.Node, owner.Address = "at "+route.StoppingAddress, route.StoppingAddress
 	}
 	switch {
 	case errors.Is(err, shards.ErrUnknownShard), errors.Is(err, shards.ErrRouterClosed):

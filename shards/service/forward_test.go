@@ -59,14 +59,6 @@ func (w *world) replace(m *member, receipt func(ticket string) []string) {
 	time.Sleep(time.Second) // the senders notice that their connections are closed
 }
 
-// releasedReceipt is what a worker of release 0.4.0 sends.
-func (w *world) releasedReceipt(string) []string {
-	if w.grpc {
-		return []string{"served"}
-	}
-	return nil
-}
-
 func TestAResponseCountsOnlyWithTheReceiptOfItsRequest(t *testing.T) {
 	inWorld(t, 1, func(t *testing.T, w *world) {
 		owner, peer := w.pair()
@@ -77,7 +69,7 @@ func TestAResponseCountsOnlyWithTheReceiptOfItsRequest(t *testing.T) {
 			}
 		}
 		for name, receipt := range map[string]func(string) []string{
-			"none": func(string) []string { return nil }, "of release 0.4.0": w.releasedReceipt,
+			"none": func(string) []string { return nil }, "without a ticket": func(string) []string { return []string{"served"} },
 			"of another request": changed("/", "x/"), "of another group": changed("/g/", "/h/"), "of another shard": changed("/0/", "/1/"),
 		} {
 			w.replace(owner, receipt)
@@ -87,17 +79,6 @@ func TestAResponseCountsOnlyWithTheReceiptOfItsRequest(t *testing.T) {
 		}
 		w.replace(owner, changed("", ""))
 		require.Equal(t, "ok", callers[0](t.Context(), "k", "write"), "the control")
-	})
-}
-
-func TestAnOwnerThatHasNotDeclaredReceiptsNeedsThemAfterItsFirst(t *testing.T) {
-	inWorld(t, 1, func(t *testing.T, w *world) {
-		w.undeclared = true
-		owner, peer := w.pair()
-		require.Equal(t, "ok", w.via(peer)(t.Context(), "k", "first"))
-		w.replace(owner, w.releasedReceipt)
-		require.Equal(t, "unknown", w.via(peer)(t.Context(), "k", "write"))
-		require.Equal(t, "ok", w.via(nil)(t.Context(), "k", "write"), "to a new sender, the owner is one of release 0.4.0")
 	})
 }
 
@@ -277,7 +258,7 @@ func TestTheOwnerChecksTheTicket(t *testing.T) {
 		owner, _ := w.pair()
 		const key = "8254c329a92850f6/" // the digest of "k", and any cluster
 		for routed, want := range map[string]int{
-			"g":                           http.StatusOK, // from release 0.4.0
+			"g":                           http.StatusMisdirectedRequest,
 			"g, 1/g/0/" + key:             http.StatusOK,
 			"g, 1/g/0/" + key + "staging": http.StatusMisdirectedRequest,
 			"h, 1/h/0/" + key:             http.StatusMisdirectedRequest,

@@ -70,8 +70,7 @@ type forwarder struct {
 	retire  context.CancelFunc
 	probing sync.WaitGroup
 
-	receipts receipts
-	buffers  copyBuffers
+	buffers copyBuffers
 	// quiet keeps the proxy from logging each stream that a move has ended.
 	quiet *log.Logger
 

@@ -67,7 +67,7 @@ func TestAnUnreachableWorkerLosesItsShardsBeforeRequestsFail(t *testing.T) {
 			require.Zero(t, w.shardsOf(b))
 			require.Equal(t, []string{"WORKER_UNREACHABLE"}, w.concerns())
 			require.Contains(t, w.group().GetConcerns()[0].GetCause(), "g/a cannot deliver to g/b at b:80")
-			w.replace(b, w.releasedReceipt)
+			w.replace(b, func(string) []string { return nil })
 			time.Sleep(3 * time.Second)
 			require.Empty(t, w.concerns())
 		})

@@ -18,8 +18,6 @@ const (
 	routedHeader = "Weir-Routed"
 	// receiptHeader carries the receipt for that ticket.
 	receiptHeader = "Weir-Receipt"
-	// misdirectedHeader marks a rejection for the workers of release 0.4.0, as opposed to a status 421 of the application.
-	misdirectedHeader = "Weir-Misdirected"
 )
 
 // HTTP returns middleware that has the owner of each request's key call next. There, [Service.Owned] returns the shard. key may read the
@@ -45,7 +43,6 @@ func (s *Service[T]) HTTP(key func(*http.Request) string, next http.Handler) htt
 		}
 		if routed {
 			if v := s.dispatch.serveRouted(r.Context(), k, t, execute); v != served {
-				w.Header().Set(misdirectedHeader, "1")
 				http.Error(withReceipt(w, r, t, v), "this worker does not own the key", http.StatusMisdirectedRequest)
 			}
 			return

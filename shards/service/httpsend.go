@@ -66,17 +66,12 @@ func (f *forwarder) exchange(r *http.Request, body payload, to destination) (*ht
 func (f *forwarder) checkResponse(response *http.Response, to destination) error {
 	v := f.readReceipt(to, response.Header[receiptHeader])
 	response.Header.Del(receiptHeader)
-	if v == noReceipt && response.StatusCode == http.StatusMisdirectedRequest && response.Header.Get(misdirectedHeader) != "" {
-		v = misdirected // from release 0.4.0
-	}
 	switch {
 	case v == served:
 		return nil
 	case v != noReceipt:
 		_, _ = io.CopyN(io.Discard, response.Body, 1024) // so that the connection can be used again
 		return v.refusal(to)
-	case !f.receipts.required(to):
-		return nil
 	case f.needsNoReceipt(response.StatusCode):
 		response.Header.Set(OutcomeHeader, "unknown")
 		return nil

@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
-	"sync"
 
 	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/internal/worker"
@@ -21,7 +21,7 @@ import (
 //
 // A receipt guards against accidents. Only TLS between workers guards against a server that forges one.
 
-// ticket says for whom one attempt is meant. From a sender of release 0.4.0, it has only the group.
+// ticket says for whom one attempt is meant.
 type ticket struct {
 	group string
 	// shard and cluster match any if they are empty.
@@ -46,7 +46,7 @@ func digest(key string) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// values returns the values of the ticket's header. Release 0.4.0 reads the first, and hides both from the application.
+// values returns the values of the ticket's header. Workers of two releases can share a group, so their form must not change.
 func (t ticket) values() []string { return []string{t.group, t.text} }
 
 // parseTicket is the inverse of values. It returns false for a request that nobody has routed yet.
@@ -71,18 +71,13 @@ func parseTicket(values []string) (t ticket, routed bool) {
 	return t, true
 }
 
-func (t ticket) isFor(key string) bool { return t.text == "" || t.key == digest(key) }
+func (t ticket) isFor(key string) bool { return t.key == digest(key) }
 
 func (t ticket) names(s *shards.Shard) bool {
 	return (t.shard == "" || t.shard == s.Name()) && (t.cluster == "" || t.cluster == (*worker.Shard)(s).Incarnation().Cluster)
 }
 
-func (t ticket) receipt(v verdict) string {
-	if t.text == "" {
-		return string(v)
-	}
-	return string(v) + " " + t.text
-}
+func (t ticket) receipt(v verdict) string { return string(v) + " " + t.text }
 
 // verdict is what the receiving middleware has done with a routed request.
 type verdict string
@@ -122,42 +117,16 @@ func brokenConnection(cause error) error {
 	return fmt.Errorf("%w: the owner may have executed the request, which has ended %w: %w", ErrOutcomeUnknown, errNoReceipt, cause)
 }
 
+// readReceipt returns the verdict on an attempt, and records whether the owner's address has proved to be right.
 func (f *forwarder) readReceipt(to destination, values []string) verdict {
-	v := f.receipts.read(to, values)
-	if v == served || v == noReceipt && !f.receipts.required(to) {
-		f.meter.Peers.Delivered(to.peer())
-	}
-	return v
-}
-
-// receipts checks the receipts that a sender gets. Workers of release 0.4.0 return no tickets, so it has to know which owners do. From
-// feature level 6 on, the router says so. Below that, an owner's first receipt shows it.
-type receipts struct {
-	seen sync.Map // by shard name, the token of the last owner that has returned a ticket
-}
-
-func (r *receipts) required(to destination) bool {
-	if to.Receipts {
-		return true
-	}
-	token, _ := r.seen.Load(to.Shard)
-	return token == to.Token
-}
-
-// read returns the verdict of the receipt for an attempt.
-func (r *receipts) read(to destination, values []string) verdict {
-	for _, value := range values {
-		word, text, _ := strings.Cut(value, " ")
-		switch v := verdict(word); {
-		case v != served && v != misdirected && v != otherKey:
-		case text == to.ticket.text:
-			if v == served && !r.required(to) {
-				r.seen.Store(to.Shard, to.Token)
-			}
-			return v
-		case text == "" && (v == misdirected || !r.required(to)): // from release 0.4.0
-			return v
+	for _, v := range []verdict{served, misdirected, otherKey} {
+		if !slices.Contains(values, to.ticket.receipt(v)) {
+			continue
 		}
+		if v == served {
+			f.meter.Peers.Delivered(to.peer())
+		}
+		return v
 	}
 	return noReceipt
 }

@@ -61,8 +61,6 @@ type world struct {
 	handler   func(*member, http.ResponseWriter, *http.Request)
 	stream    func(*member, grpc.ServerStream) error
 	check     func(context.Context) // replaces the usual unary method
-	// undeclared makes workers register as those of release 0.4.0 do, and as all do below feature level 6.
-	undeclared bool
 
 	mu        sync.Mutex
 	listeners map[string]*bufconn.Listener
@@ -200,7 +198,6 @@ func (w *world) start(name string) *member {
 	w.t.Cleanup(m.service.Close)
 	w.t.Cleanup(m.crash)
 	config, handler := m.service.Worker()
-	config.Receipts = config.Receipts && !w.undeclared
 	m.Worker = w.Start(config, handler)
 	return m
 }

@@ -46,25 +46,16 @@ func (on target) pythonDriver() string {
 	return "psycopg2"
 }
 
-// pairReleases lets each release take over from both languages, and the other way round. The Python packages stand for their releases,
-// whose Go packages send the same statements. Release 0.5.0 also leaves the functions that a database may still have.
+// pairReleases lets the previous release take over from both languages, and the other way round. Its Python package stands for that
+// release, whose Go packages send the same statements. A database may also still have the functions that release 0.5.0 has installed.
 func pairReleases(t *testing.T, list ...target) {
-	current, python050 := newPythonPackage(t, repository), releasedPythonPackage(t, "0.5.0")
-	python060 := releasedPythonPackage(t, "0.6.0")
+	current, python050, python060 := newPythonPackage(t, repository), releasedPythonPackage(t, "0.5.0"), releasedPythonPackage(t, "0.6.0")
 	for _, on := range list {
-		release060 := python060.client(on.pythonDriver(), "cursor")
-		release050 := python050.client(on.pythonDriver(), "cursor")
+		previous, installer := python060.client(on.pythonDriver(), "cursor"), python050.client(on.pythonDriver(), "cursor")
+		storedFunctions := fenceCase{name: "over the functions of 0.5.0", where: setup.isPostgres, installer: &installer}
 		for _, own := range on.ownClients(current.client(on.pythonDriver(), "cursor")) {
-			pair(t, setup{on, own}, []fenceCase{
-				{name: "from 0.5.0", stale: &release050, installer: &release050},
-				{name: "by 0.5.0", successor: &release050, installer: &release050},
-				{name: "from 0.6.0", stale: &release060},
-				{name: "by 0.6.0", successor: &release060},
-			})
-			pair(t, setup{on.withoutDDL(), own}, []fenceCase{ // so the functions remain those of 0.5.0
-				{name: "from 0.5.0", where: setup.isPostgres, stale: &release050, installer: &release050},
-				{name: "by 0.5.0", where: setup.isPostgres, successor: &release050, installer: &release050},
-			})
+			pair(t, setup{on, own}, []fenceCase{{name: "from 0.6.0", stale: &previous}, {name: "by 0.6.0", successor: &previous}, storedFunctions})
+			pair(t, setup{on.withoutDDL(), own}, []fenceCase{storedFunctions}) // so the functions are not upgraded
 		}
 	}
 }

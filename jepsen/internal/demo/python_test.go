@@ -26,7 +26,7 @@ import (
 func TestPythonWorker(t *testing.T) {
 	t.Parallel()
 	ctx, dir := t.Context(), t.TempDir()
-	command, err := python.Command(ctx, dir, "examples/python/counter.py")
+	command, err := python.Command(ctx, "examples/python/counter.py")
 	if errors.Is(err, python.ErrMissing) {
 		testenv.Missing(t, err.Error())
 	}

@@ -47,7 +47,7 @@ type fleet struct {
 }
 
 func startFleet(c *testCluster, database string) *fleet {
-	command, err := python.Command(c.t.Context(), workPath(), "jepsen/internal/operations/testdata/soakworker.py", "psycopg")
+	command, err := python.Command(c.t.Context(), "jepsen/internal/operations/testdata/soakworker.py", "psycopg")
 	require.NoError(c.t, err)
 	f := &fleet{c: c, database: database, python: command, pods: map[string][]*process.Process{}}
 	c.site.sh("bin/weir tls issue worker go go-tenants python python-tenants")

@@ -14,24 +14,23 @@ import (
 	"github.com/weir-project/weir/jepsen/internal/release"
 )
 
+// source is the directory that contains the package.
+const source = "sdk/python/src"
+
 // interpreter is by default the system's, which sees the modules from Debian's packages.
 var interpreter = cmp.Or(os.Getenv("WEIR_PYTHON"), "/usr/bin/python3")
 
 // ErrMissing means that a package is not installed.
 var ErrMissing = errors.New("a package for Python is missing; .ci/run lists the Debian packages")
 
-// Command copies the package to dir, as for programs of release 0.3.0, and returns the command line that runs a script.
+// Command returns the command line that runs a script with the package of the working tree.
 // The script's path is relative to the repository. modules are its third-party imports other than gRPC.
-func Command(ctx context.Context, dir, script string, modules ...string) ([]string, error) {
+func Command(ctx context.Context, script string, modules ...string) ([]string, error) {
 	root, err := prepare(ctx, modules)
 	if err != nil {
 		return nil, err
 	}
-	example, generated := filepath.Join(root, "examples", "python"), filepath.Join(dir, "generated")
-	if out, err := exec.CommandContext(ctx, filepath.Join(example, "generate"), generated).CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("copy the Python package: %w: %s", err, out)
-	}
-	return []string{"env", "PYTHONPATH=" + generated + ":" + example, interpreter, "-B", filepath.Join(root, script)}, nil
+	return []string{"env", "PYTHONPATH=" + filepath.Join(root, source), interpreter, "-B", filepath.Join(root, script)}, nil
 }
 
 // ReleasedCommand is Command with a release's package. The script is still that of the working tree.
@@ -40,7 +39,6 @@ func ReleasedCommand(ctx context.Context, of release.Release, dir, script string
 	if err != nil {
 		return nil, err
 	}
-	const source = "sdk/python/src"
 	tree := filepath.Join(dir, "python-"+of.Version)
 	if err := of.Extract(ctx, tree, source); err != nil {
 		return nil, err

@@ -14,24 +14,21 @@ END $$;
 
 CREATE CONSTRAINT TRIGGER record_commit AFTER INSERT ON writes INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION record_commit();
 
--- All kinds of workers must fence each other, so all use the tables of package shardsql. They are created here because the first
+-- All kinds of workers must fence each other, so all use the table of package shardsql. It is created here because the first
 -- writer may not be a Go worker.
-CREATE TABLE weir_shard_fence_lock (table_name text COLLATE "C" PRIMARY KEY);
 CREATE TABLE weir_shard_fence (
 	table_name text COLLATE "C", start_key bytea, end_key bytea, epoch bigint, claim bigint, cluster text, changefeed text, run bigint,
 	resume_ts text, resume_stage smallint, session text, released smallint,
 	PRIMARY KEY (table_name, start_key)
 );
 
--- write returns false if check_token is set and the shard has a newer token. Go workers leave that check to shardsql. The rows
--- that it writes are those of release 0.3.0, so the workload also covers a group with workers of both formats.
+-- write returns false if check_token is set and the shard has a newer token. The commands under weir run use that check, and the other
+-- workers leave it to their library. The rows that it writes have no layout in the column run, as the oldest stored rows have none.
 CREATE FUNCTION write(group_name text, shard text, token bigint, worker text, check_token boolean) RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE
 	name text := group_name || '/' || shard;
 BEGIN
 	IF check_token THEN
-		INSERT INTO weir_shard_fence_lock VALUES (name) ON CONFLICT DO NOTHING;
-		PERFORM FROM weir_shard_fence_lock WHERE table_name = name FOR UPDATE;
 		INSERT INTO weir_shard_fence AS fence VALUES (name, '', NULL, token, 0, 'jepsen', group_name, 0, '0', 0, worker, 0)
 		ON CONFLICT (table_name, start_key) DO UPDATE SET epoch = token, claim = 0, run = 0, session = worker
 		WHERE (fence.epoch, fence.claim) <= (token, 0);

@@ -80,7 +80,7 @@ func (u *shardSetup) installWorkers(ctx context.Context, o *Options, cfg *cluste
 	const source = "jepsen/internal/shardworker"
 	var script []string
 	if slices.Contains(u.kinds(), pythonWorker) {
-		script, err = python.Command(ctx, cfg.Dir, source+"/worker.py", "psycopg2")
+		script, err = python.Command(ctx, source+"/worker.py", "psycopg2")
 	}
 	if err != nil {
 		return err

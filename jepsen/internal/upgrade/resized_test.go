@@ -52,7 +52,7 @@ func (g *group) startResizedGo(name string, count int) (stop func()) {
 // startResizedPython is startResizedGo with the current Python package.
 func (g *group) startResizedPython(name string, count int) (stop func()) {
 	t := g.c.t
-	command, err := python.Command(t.Context(), t.TempDir(), pythonWorker, pythonDrivers...)
+	command, err := python.Command(t.Context(), pythonWorker, pythonDrivers...)
 	if errors.Is(err, python.ErrMissing) {
 		testenv.Missing(t, err.Error())
 	}

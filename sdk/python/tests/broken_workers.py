@@ -36,7 +36,6 @@ def omit(module, statement):
 BUGS = {
     "start": ("the running set", ("placements", "x ^ epoch", "x")),
     "register": ("same request id", ("membership", "self._request.header.CopyFrom(new_header())  #", "#")),
-    "old-server": ("has no group", never("membership", "registered.group != self._config.group")),
     "first-ack": ("before the first ack", ("lease", "-math.inf\n        self.limit", "now() + 9\n        self.limit")),
     "stop": ("after its final report", ("placements", "runner.advance():", (
         "runner.advance() or runner.shard.stopping.is_set() and pb.PlacementReport(what=pb.REPORT_KIND_STOPPED):"))),
@@ -138,7 +137,7 @@ BUGS = {
 
     "warm-up": ("repeated or discarded", ("warmup", "self._ahead.pop(dispatcher, None) or ", "")),
     "warm-up-failure": ("START_FAILED", ("warmup", "REPORT_KIND_START_FAILED", "REPORT_KIND_WARM")),
-    "warm-up-discard": ("callback discard", ("warmup", "max(lease, MIN_KEEP)", "math.inf")),
+    "warm-up-discard": ("callback discard", ("warmup", "max(lease, MIN_KEEP)", "1e9")),
     "cold-start": ("before its warm-up", ("runner", "(self._claim, self._warm_up)", "(self._claim,)")),
     "handover": (NO_WORK, never("incarnation", "ack.handing_over")),
     "handover-arrival": ("before the shard", ("placements", "_warm_ups.discard_unready()", "_warm_ups.discard_all()")),

@@ -9,7 +9,6 @@ import pytest
 import weir
 from weir import _failsafe, _session
 from weir._calls import Caller
-from weir._membership import Membership
 from weir.testing import eventually
 
 LEASE = 1.0
@@ -80,21 +79,6 @@ def test_an_outage_restarts_nothing(group, weir_cluster, caplog):
     eventually(shard.owned)
     assert (metric(worker, "failsafe"), group.shards) == (0, [shard])
     eventually(lambda: "entering failsafe mode" in caplog.text and "leaving failsafe mode" in caplog.text)
-
-
-def test_a_worker_that_is_granted_no_limit_claims_and_stops_with_its_lease(group, weir_cluster, monkeypatch, caplog):
-    join = Membership._join
-
-    def join_an_older_cluster(self):
-        self._request.failsafe_ms = 0
-        return join(self)
-
-    monkeypatch.setattr(Membership, "_join", join_an_older_cluster)
-    group.join()
-    assert group.token == group.shards[0].token
-    weir_cluster.begin_outage()
-    group.await_loss("not renewed in time")
-    assert "feature level 6" in caplog.text
 
 
 @pytest.mark.parametrize("fault", ["raises", "hangs", "returns nothing"])

@@ -12,8 +12,6 @@ import (
 )
 
 const (
-	// retryWarmUpAfter is the delay before a failed warm-up is tried again if its order continues, as it does below feature level 6.
-	retryWarmUpAfter = time.Second
 	// minKeepWarm is a few of the leader's retransmission intervals.
 	minKeepWarm = 2 * time.Second
 	// maxWarmReports limits a message, like one of placement reports.
@@ -25,16 +23,14 @@ const (
 type warmUp struct {
 	discard context.CancelFunc // ends the context of the user's function, which lasts as long as the state is in use
 	adopted chan struct{}      // closed when a runner waits for the result
-	done    chan struct{}      // closed when the next three fields are set
+	done    chan struct{}      // closed when the next two fields are set
 	state   any
 	err     error
-	endedAt time.Duration
 
 	// Guarded by the incarnation's lock.
 	move      fsm.OpID
 	orderedAt time.Duration
 	reported  bool // since the latest order
-	answered  bool // at least once
 }
 
 // beginWarmUp calls the user's function once. If a runner has adopted the warm-up, a failure is the shard's.
@@ -67,7 +63,6 @@ func (u *warmUp) call(ctx context.Context, w *Worker, inc *noderuntime.Incarnati
 		if value := recover(); value != nil {
 			u.err = fmt.Errorf("panic: %v\n%s", value, debug.Stack())
 		}
-		u.endedAt = w.Node.Elapsed()
 		if u.err == nil {
 			return
 		}
@@ -85,9 +80,7 @@ func (u *warmUp) failed() bool { return isClosed(u.done) && u.err != nil }
 func (u *warmUp) succeeded() bool { return isClosed(u.done) && u.err == nil }
 
 // needsRetry reports whether an order calls for a new attempt. An earlier move's failure must not end a later move.
-func (u *warmUp) needsRetry(move fsm.OpID, now time.Duration) bool {
-	return u.failed() && (move != u.move || u.answered && now-u.endedAt >= retryWarmUpAfter)
-}
+func (u *warmUp) needsRetry(move fsm.OpID) bool { return u.failed() && move != u.move }
 
 // report returns the result of a warm-up that is done.
 func (u *warmUp) report(id fsm.DispatcherID) fsm.PlacementReport {
@@ -150,7 +143,7 @@ func (l *warmingWorkload) OrdersAccepted(orders *session.Orders) {
 		if o.Kind != fsm.OrderWarmUp || l.inc.Leaving() && (u == nil || !u.succeeded()) {
 			continue
 		}
-		if u == nil || u.needsRetry(o.Operator, l.worker.Node.Elapsed()) {
+		if u == nil || u.needsRetry(o.Operator) {
 			u = l.worker.beginWarmUp(l.parent, l.inc, o.Work, false)
 			l.ahead[o.Dispatcher] = u
 		}
@@ -186,7 +179,7 @@ func (l *warmingWorkload) due() (reports []fsm.PlacementReport) {
 			continue
 		}
 		if !u.reported && isClosed(u.done) && !l.inc.Leaving() && len(reports) < maxWarmReports {
-			u.reported, u.answered = true, true
+			u.reported = true
 			reports = append(reports, u.report(id))
 		}
 		warm = warm || u.succeeded()

@@ -74,10 +74,8 @@ def error_of(cause: grpc.RpcError) -> WeirError:
             info = b"".join(_fields(detail, 2))
             facts = {_text(entry, 1): _text(entry, 2) for entry in _fields(info, 3)}
             return WeirError(_text(info, 1), cause.details(), facts)
-    facts = {"grpc_code": cause.code().name}
-    if cause.code() == grpc.StatusCode.UNIMPLEMENTED:
-        return WeirError("FEATURE_LEVEL", "the servers do not support shard groups; upgrade them", facts)
-    return WeirError("UNREACHABLE", cause.details() or cause.code().name, {**facts, "class": "unknown"})
+    code = cause.code().name
+    return WeirError("UNREACHABLE", cause.details() or code, {"grpc_code": code, "class": "unknown"})
 
 
 def _fields(message: bytes, number: int) -> Iterator[bytes]:
@@ -231,8 +229,7 @@ class Servers:
             except grpc.RpcError as cause:
                 self.fail(address, cause)
         self.responded(address)
-        # Servers up to release 0.4.0 name their cluster only in the response to a registration.
-        self.pin.check(address, getattr(response, "cluster", "") or cluster_of(call))
+        self.pin.check(address, cluster_of(call))
         return response
 
     def call(self, method: str, request: Any, response_type: type[T], metadata: Metadata = ()) -> T:

@@ -19,7 +19,7 @@ LOG_EVERY = 60.0
 
 
 class Sighting(NamedTuple):
-    """A meeting with a server of another cluster. A server up to release 0.4.0 does not name its cluster."""
+    """A meeting with a server of another cluster."""
 
     address: str = ""
     cluster: str = ""

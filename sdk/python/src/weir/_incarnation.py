@@ -106,11 +106,7 @@ class Incarnation:
 
     def _start_confirmer(self) -> Confirmer | None:
         failsafe = self._config.failsafe
-        if not failsafe or not failsafe.confirm:
-            return None
-        if not self.lease.period.limit:
-            log.warning("failsafe mode is off, because it needs feature level 6; run weir cluster upgrade, and then "
-                        "restart this worker")
+        if not failsafe or not failsafe.confirm or not self.lease.period.limit:
             return None
         return Confirmer(failsafe.confirm, self._caller, self.lease.seconds, self.placements.shards)
 

@@ -80,9 +80,6 @@ class Membership:
         """
         exists = self._ensure_group(create=not self._generation)
         registered = self._servers.call("NodeSession/Register", self._request, pb.RegisterResponse)
-        if registered.group != self._config.group:
-            self.goodbye(registered)  # the server has registered an ordinary node, and would send it changefeeds
-            raise WeirError("FEATURE_LEVEL", "the servers do not support shard groups; upgrade them")
         generation = registered.incarnation >> GENERATION_SHIFT
         joined_before = self._generation != 0
         if exists:

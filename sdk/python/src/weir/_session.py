@@ -67,7 +67,7 @@ class Session:
             for message in self._stream:
                 if message.HasField("close"):
                     self._servers.turned_away(self.address)
-                rejected = message.close.reason == "WRONG_CLUSTER"  # by a server up to release 0.4.0
+                rejected = message.close.reason == "WRONG_CLUSTER"
                 error = WeirError("WRONG_CLUSTER", message.close.text) if rejected else None
                 self._servers.pin.check(self.address, "", error)
                 self.inbox.put(message)

@@ -1,6 +1,5 @@
 """Loads the state of shards before their handlers start: "Warm-up" in docs/reference/protocol.md."""
 
-import math
 from collections.abc import Callable
 
 from weir._calls import Call, Caller
@@ -12,7 +11,6 @@ from weir._shard import Assignment
 from weir.v1 import session_pb2 as pb
 
 FAILED = "WARM_UP_FAILED"
-RETRY_AFTER = 1.0
 # A warm-up is kept for a lease after its last order, and at least for a few of the leader's retransmissions.
 MIN_KEEP = 2.0
 MAX_REPORTS = 100
@@ -22,7 +20,7 @@ class WarmUp:
     """The warm-up of one shard, which a placement adopts at its start."""
 
     def __init__(self, call: Call) -> None:
-        self._retry_at = math.inf
+        self._failure_logged = False
         self.call = call
         self.move = 0
         self.ordered_at = now()
@@ -32,8 +30,8 @@ class WarmUp:
         return self.call.done and self.call.error is not None
 
     def needs_retry(self, move: int) -> bool:
-        """An earlier move's failure must not end a later one. The same move continues only below feature level 6."""
-        return self.has_failed() and (move != self.move or now() >= self._retry_at)
+        """An earlier move's failure must not end a later one."""
+        return self.has_failed() and move != self.move
 
     def report(self, dispatcher: int) -> pb.PlacementReport:
         """Returns the result of a call that is done."""
@@ -41,8 +39,8 @@ class WarmUp:
         error = self.call.error
         if error is None:
             return pb.PlacementReport(placement=placement, what=pb.REPORT_KIND_WARM)
-        if self._retry_at == math.inf:
-            self._retry_at = now() + RETRY_AFTER
+        if not self._failure_logged:
+            self._failure_logged = True
             self.call.cancel()
             log.warning("cannot warm up for shard %r", self.call.argument.name, exc_info=error)
         detail = clip(self.call.detail, MAX_DETAIL)
