@@ -10,6 +10,9 @@ import (
 	"path/filepath"
 	"strings"
 
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/internal/base/advice"
 	mtls "github.com/weir-project/weir/internal/base/identity"
@@ -80,8 +83,12 @@ const reasonClusterFileRequired = "CLUSTER_FILE_REQUIRED"
 
 // readClusterFile tolerates what an editor adds, because an administrator may write the file for a rebuilt host.
 func readClusterFile(path string) (string, error) {
-	text, err := os.ReadFile(path)
-	return strings.TrimSpace(strings.TrimPrefix(string(text), "\ufeff")), err
+	raw, err := os.ReadFile(path)
+	if err != nil {
+		return "", err
+	}
+	text, _, err := transform.String(unicode.BOMOverride(transform.Nop), string(raw))
+	return strings.TrimSpace(text), err
 }
 
 func checkWritable(path string) error {

@@ -63,11 +63,10 @@ func TestFileEncodings(t *testing.T) {
 		return func(s string) string { return strings.ReplaceAll(s, "\n", with) }
 	}
 	for name, encode := range map[string]func(string) string{
-		"CRLF": newline("\r\n"), "CR": newline("\r"), "indented": newline("\n  "), "one line": newline(""), "escaped": newline(`\n`),
+		"CRLF":     newline("\r\n"),
 		"BOM":      func(s string) string { return "\xef\xbb\xbf" + s },
 		"UTF-16":   func(s string) string { return "\xff\xfe" + strings.Join(strings.Split(s, ""), "\x00") + "\x00" },
 		"comments": func(s string) string { return "Bag Attributes\n  name: a-b\n" + s + "# end" },
-		"joined":   func(s string) string { return strings.TrimSpace(s) + s },
 		"DER": func(s string) string {
 			b, _ := pem.Decode([]byte(s))
 			return string(b.Bytes)
@@ -78,6 +77,13 @@ func TestFileEncodings(t *testing.T) {
 			write(t, path, encode(read(t, path)))
 		}
 		require.NoError(t, loadError(f), name)
+	}
+	for _, damage := range []func(string) string{
+		newline("\r"), newline("\n  "), newline(""), newline(`\n`), func(s string) string { return strings.TrimSpace(s) + s },
+	} {
+		f := issue(t, ca, s1, 0)
+		write(t, f.CA, damage(read(t, f.CA)))
+		requireReason(t, loadError(f), ReasonFileInvalid, f.CA, "with its line breaks and without indentation")
 	}
 	f := issue(t, ca, s1, 0)
 	write(t, f.Cert, read(t, f.Key)+read(t, f.CA)+read(t, f.Cert))

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"crypto"
 	"crypto/x509"
-	"encoding/base64"
 	"encoding/pem"
 	"fmt"
 	"io"
@@ -13,6 +12,9 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 
 	"github.com/weir-project/weir/internal/base/advice"
 )
@@ -52,38 +54,31 @@ func (f file) invalid(why string) *advice.Error {
 	return errorf(ReasonFileInvalid, "%s %s", f.name, why)
 }
 
-var pemBlock = regexp.MustCompile(`-----BEGIN ([A-Z0-9 ]+)-----([^-]*)-----END [A-Z0-9 ]+-----`)
-
-// blocks returns the PEM blocks whose type ends in kind, or the whole file if it is not PEM. Unlike encoding/pem, it
-// never skips a damaged block, which would drop a CA from a half-written bundle. It also accepts byte order marks,
-// UTF-16, indentation, and lost or escaped line breaks.
+// blocks returns the PEM blocks whose type ends in kind, or the whole file if it is not PEM. Package pem skips a damaged block, which
+// would drop a CA from a half-written bundle, so the blocks are counted.
 func (f file) blocks(kind string) ([][]byte, error) {
-	text := strings.NewReplacer("\x00", "", `\n`, "\n", `\r`, "").Replace(f.data)
-	begun := strings.Count(text, "-----BEGIN")
-	if begun == 0 {
-		return [][]byte{[]byte(f.data)}, nil
+	text, _, err := transform.String(unicode.BOMOverride(transform.Nop), f.data)
+	if err != nil || !strings.Contains(text, "-----BEGIN") {
+		return [][]byte{[]byte(f.data)}, nil //nolint:nilerr // the caller reports that it is not DER either
 	}
 	if strings.Contains(text, "BEGIN ENCRYPTED") || strings.Contains(text, "4,ENCRYPTED") {
 		return nil, f.invalid("contains an encrypted key").
 			Next("decrypt it with: openssl pkey -in ENCRYPTED.key -out PLAIN.key")
 	}
-	damaged := f.invalid("has an incomplete or damaged PEM block").Next("copy the file again")
-	matches := pemBlock.FindAllStringSubmatch(text, -1)
-	if len(matches) != begun || len(matches) != strings.Count(text, "-----END") {
-		return nil, damaged
-	}
+	var types []string
 	var blocks [][]byte
-	for _, m := range matches {
-		der, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(m[2]), ""))
-		if err != nil {
-			return nil, damaged
+	for block, rest := pem.Decode([]byte(text)); block != nil; block, rest = pem.Decode(rest) {
+		types = append(types, block.Type)
+		if strings.HasSuffix(block.Type, kind) {
+			blocks = append(blocks, block.Bytes)
 		}
-		if strings.HasSuffix(m[1], kind) {
-			blocks = append(blocks, der)
-		}
+	}
+	if len(types) != strings.Count(text, "-----BEGIN") || len(types) != strings.Count(text, "-----END") {
+		return nil, f.invalid("has an incomplete or damaged PEM block").
+			Next("copy the file again, with its line breaks and without indentation; each BEGIN and END needs a line of its own")
 	}
 	if len(blocks) == 0 {
-		return nil, f.invalid(fmt.Sprintf("contains a PEM block of type %s but no %s", matches[0][1], kind)).
+		return nil, f.invalid(fmt.Sprintf("contains a PEM block of type %s but no %s", types[0], kind)).
 			Next("%s", checkFlags)
 	}
 	return blocks, nil
