@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/weir-project/weir/internal/base/clip"
 	"github.com/weir-project/weir/internal/base/redact"
 )
 
@@ -29,11 +30,7 @@ func describe(request proto.Message, size limits) string {
 	}
 	d := description{size: size}
 	d.message("", request.ProtoReflect())
-	text := strings.TrimSpace(d.String())
-	if len(text) > size.request {
-		return strings.ToValidUTF8(text[:size.request], "") + "..."
-	}
-	return text
+	return clip.Text(strings.TrimSpace(d.String()), size.request)
 }
 
 type description struct {

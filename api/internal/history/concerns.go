@@ -8,6 +8,7 @@ import (
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/clip"
 )
 
 const (
@@ -22,7 +23,7 @@ const (
 type concernKey struct{ reason, subject string }
 
 func keyOf(reason, subject string) concernKey {
-	return concernKey{truncate(reason, maxName), truncate(subject, maxText)}
+	return concernKey{clip.Text(reason, maxName), clip.Text(subject, maxText)}
 }
 
 type openConcern struct {
@@ -116,7 +117,7 @@ func brief(c *weirv1.Concern, nowMS int64) *weirv1.Concern {
 		Summary: e.GetSummary(), Changefeed: e.GetChangefeed(), Group: e.GetGroup(), Node: e.GetNode(), Server: e.GetServer(),
 	}
 	if t := c.GetTable(); t != nil {
-		out.Table = &weirv1.TableRef{Schema: truncate(t.GetSchema(), maxName), Name: truncate(t.GetName(), maxName)}
+		out.Table = &weirv1.TableRef{Schema: clip.Text(t.GetSchema(), maxName), Name: clip.Text(t.GetName(), maxName)}
 	}
 	return out
 }

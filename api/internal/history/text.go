@@ -2,11 +2,11 @@ package history
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/clip"
 	"github.com/weir-project/weir/internal/base/errorcodes"
 	"github.com/weir-project/weir/internal/base/redact"
 )
@@ -20,20 +20,12 @@ const (
 // clean makes text fit for storage. The statements of schema changes, and the errors that earlier releases have logged, can hold anything.
 func clean(text string) string { return redact.Truncated(text, maxText) }
 
-// truncate also removes invalid UTF-8, which protobuf cannot encode.
-func truncate(text string, limit int) string {
-	if len(text) > limit {
-		text = text[:limit-3] + "..."
-	}
-	return strings.ToValidUTF8(text, "")
-}
-
 func cleanEvent(e *event) {
 	for _, text := range []*string{&e.Summary, &e.Cause, &e.NextStep} {
 		*text = clean(*text)
 	}
 	for _, name := range []*string{&e.Reason, &e.By, &e.Changefeed, &e.Group, &e.Table, &e.Node, &e.Server} {
-		*name = truncate(*name, maxName)
+		*name = clip.Text(*name, maxName)
 	}
 }
 

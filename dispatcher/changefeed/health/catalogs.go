@@ -8,6 +8,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/changefeed/inspection"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/clip"
 )
 
 // checkCatalogs lists the differences that reconciliations could not repair. If only is set, it lists those of that table.
@@ -46,6 +47,6 @@ func (e *evaluation) differenceConcern(f *inspection.Finding) Concern {
 		c.Command, c.Statement = f.Command, f.Statement
 	}
 	c.Reason, c.SinceMS, c.NeedsAction = f.Reason, f.SinceMS, f.NeedsAction
-	c.Cause, c.NextStep = advice.Sentence(truncate(f.Detail, maxDetail)), f.NextStep
+	c.Cause, c.NextStep = advice.Sentence(clip.Text(f.Detail, maxDetail)), f.NextStep
 	return c
 }

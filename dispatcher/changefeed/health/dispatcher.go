@@ -8,6 +8,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/clip"
 )
 
 // handoverMS is how long each phase of a planned move, split or merge may take before it counts as a stall.
@@ -101,7 +102,7 @@ func (e *evaluation) currentProblem(table fsm.Table, row fsm.Dispatcher, progres
 		f.severity, f.reason, f.detail = copying, ReasonInitialCopy, copyDetail(0)
 	case progress.SkipReason != "":
 		f.severity, f.reason, f.sinceMS = skipped, ReasonTableSkipped, reportedSinceMS
-		f.detail = "the table is skipped: " + truncate(progress.SkipReason, maxReason) + "; see: weir changefeed get " + e.feed.Name
+		f.detail = "the table is skipped: " + clip.Text(progress.SkipReason, maxReason) + "; see: weir changefeed get " + e.feed.Name
 	case progress.StateAgeMS == 0:
 		e.handover = e.handover || e.meta.TimeMS-row.PhaseMS < handoverMS
 		e.okSinceMS = max(e.okSinceMS, f.sinceMS)

@@ -156,7 +156,7 @@ func TestASkippedTableDegradesHealthWithoutLag(t *testing.T) {
 	f.wait(30)
 	h := f.expect(Degraded, ReasonTableSkipped)
 	require.Zero(t, h.LagMS)
-	require.Equal(t, []SkippedTable{{fsm.TableRef{Schema: "public", Name: "t"}, "NO_PRIMARY_KEY", "x" + strings.Repeat("ü", 511)}}, h.Skipped)
+	require.Equal(t, []SkippedTable{{fsm.TableRef{Schema: "public", Name: "t"}, "NO_PRIMARY_KEY", "x" + strings.Repeat("ü", 510) + "..."}}, h.Skipped)
 
 	f.progress[2] = session.Progress{StateAgeMS: 1, StallReason: "SOURCE_STALLED"}
 	require.Len(t, f.expect(Retrying, "SOURCE_STALLED").Skipped, 1)

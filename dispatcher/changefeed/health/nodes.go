@@ -7,6 +7,7 @@ import (
 
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/clip"
 	"github.com/weir-project/weir/internal/base/shellword"
 )
 
@@ -64,7 +65,7 @@ func (n *SuspectNode) Concern(changefeed string, others int) Concern {
 	return c
 }
 
-func nodeError(text string) string { return truncate(text, maxNodeError) }
+func nodeError(text string) string { return clip.Text(text, maxNodeError) }
 
 // blameNode returns a sentence that names the dispatcher's current or last node if that node is suspect, and otherwise "".
 func (e *evaluation) blameNode(row fsm.Dispatcher) string {

@@ -7,6 +7,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/changefeed/inspection"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/clip"
 )
 
 // staleAfterMS is the age at which an inspection no longer counts as current. It allows for one agent that hangs.
@@ -36,7 +37,7 @@ func (s *Source) Record(feed fsm.Changefeed, nowMS int64, report *inspection.Rep
 	if s.describes(feed) {
 		next = *s
 	}
-	next.failure = truncate(failure, maxDetail)
+	next.failure = clip.Text(failure, maxDetail)
 	if report == nil {
 		return &next
 	}

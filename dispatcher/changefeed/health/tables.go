@@ -3,12 +3,12 @@ package health
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	"github.com/weir-project/weir/dispatcher/changefeed/inspection"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/clip"
 )
 
 // These bound the size of a result.
@@ -102,8 +102,8 @@ type tableTally struct {
 
 func (t *tableTally) add(p *session.Progress, copying bool) {
 	if t.skipped.Reason == "" {
-		t.skipped.Reason = truncate(p.SkipReason, maxReason)
-		t.skipped.Detail = truncate(p.SkipDetail, maxDetail)
+		t.skipped.Reason = clip.Text(p.SkipReason, maxReason)
+		t.skipped.Detail = clip.Text(p.SkipDetail, maxDetail)
 	}
 	t.copy.Rows += p.CopiedRows
 	t.copy.Total += max(p.CopiedRows, p.CopyTotal)
@@ -140,8 +140,4 @@ func (all *Tables) add(table fsm.Table, t *tableTally) {
 	if all.CopyCount <= maxListed {
 		all.Copies = append(all.Copies, t.copy)
 	}
-}
-
-func truncate(text string, size int) string {
-	return strings.ToValidUTF8(text[:min(len(text), size)], "")
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/changefeed/inspection"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/clip"
 )
 
 // The values of weir.v1.TableStatus.state.
@@ -71,7 +72,7 @@ func TableEvaluator(in Input, feed fsm.Changefeed) func(fsm.Table) TableStatus {
 		e := *shared
 		status := e.tableStatus(table)
 		shared.byLabels = e.byLabels
-		status.Reason, status.Cause = truncate(status.Reason, maxReason), truncate(status.Cause, maxTableCause)
+		status.Reason, status.Cause = clip.Text(status.Reason, maxReason), clip.Text(status.Cause, maxTableCause)
 		return status
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/keycode"
+	"github.com/weir-project/weir/internal/base/clip"
 )
 
 // Line is one JSON object of the log. Columns, Identity and PK are decoded lazily, because most lines belong to other
@@ -211,10 +212,4 @@ func unquote(raw json.RawMessage) (string, error) {
 }
 
 // Clip truncates text for use in an error message.
-func Clip(text string) string {
-	const limit = 40
-	if len(text) <= limit {
-		return text
-	}
-	return strings.ToValidUTF8(text[:limit], "") + "..."
-}
+func Clip(text string) string { return clip.Text(text, 43) }

@@ -1,22 +1,16 @@
 package replica
 
 import (
-	"strings"
 	"unsafe"
+
+	"github.com/weir-project/weir/internal/base/clip"
 )
 
 // Clip truncates a statement or a value for use in an error message.
-func Clip(text string) string { return truncate(text, 120) }
+func Clip(text string) string { return clip.Text(text, 120) }
 
 // Excerpt truncates a database's message, which may quote a whole value.
-func Excerpt(message string) string { return truncate(message, 500) }
-
-func truncate(text string, size int) string {
-	if len(text) <= size {
-		return text
-	}
-	return strings.ToValidUTF8(text[:size], "") + "..."
-}
+func Excerpt(message string) string { return clip.Text(message, 500) }
 
 // Bytes returns the bytes of a value, which can be hundreds of megabytes, without a copy. They must not be modified.
 func Bytes(value string) []byte {

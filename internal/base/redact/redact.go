@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/internal/base/address"
+	"github.com/weir-project/weir/internal/base/clip"
 )
 
 // Placeholder stands for what was removed.
@@ -63,10 +64,7 @@ func Truncated(text string, limit int) string {
 	if cut && len(text) <= limit && !strings.HasSuffix(text, Placeholder) { // removals have pulled the unchecked end below the limit
 		text = text[:strings.LastIndexByte(text, '\n')+1] + ellipsis
 	}
-	if len(text) > limit {
-		text = text[:limit-len(ellipsis)] + ellipsis
-	}
-	return strings.Clone(strings.ToValidUTF8(text, ""))
+	return strings.Clone(clip.Text(text, limit))
 }
 
 // span is a part of a line.

@@ -11,6 +11,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/clip"
 )
 
 // barriers lists the demo's ended and open barriers in position order.
@@ -57,7 +58,7 @@ func (d *demo) checkBarriers(ctx context.Context, db *sql.DB, ledger []write) (v
 		if text == "" {
 			text = "sync point"
 		}
-		g.Add(fmt.Sprint(n+1), r.At, clip(text), r.State(), show.Entry(r.OpenedAt), show.Entry(r.GrantedAt), show.Entry(r.WrittenAt),
+		g.Add(fmt.Sprint(n+1), r.At, clip.Text(text, maxStatement), r.State(), show.Entry(r.OpenedAt), show.Entry(r.GrantedAt), show.Entry(r.WrittenAt),
 			show.Entry(r.EndedAt), fmt.Sprint(r.Permission), show.Dash(r.WriterNode))
 		again += max(0, int(r.Permission)-1)
 	}
@@ -80,13 +81,6 @@ func (d *demo) checkBarriers(ctx context.Context, db *sql.DB, ledger []write) (v
 
 // maxStatement is the display width of a statement.
 const maxStatement = 48
-
-func clip(text string) string {
-	if len(text) <= maxStatement {
-		return text
-	}
-	return text[:maxStatement-3] + "..."
-}
 
 // checkPositions checks that exactly the expected barriers exist, and that all ended as written.
 func checkPositions(want []fsm.Position, all []*weirv1.Barrier) (violations []string) {
