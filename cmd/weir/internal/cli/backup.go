@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/google/renameio/v2"
+
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/server"
 	"github.com/weir-project/weir/cmd/weir/internal/backupfile"
@@ -38,19 +40,19 @@ func (c *backupCreate) Run(x *call) error {
 		return err
 	}
 	dir := filepath.Dir(c.File)
-	f, err := os.CreateTemp(dir, "."+filepath.Base(c.File)+".*")
+	f, err := renameio.NewPendingFile(c.File, renameio.WithTempDir(dir))
 	if err != nil {
 		return usage("cannot write to %s", dir).Because("%v", errors.Unwrap(err))
 	}
-	defer func() { _ = os.Remove(f.Name()) }() // gone after the rename
-	backup, err := x.download(api, f)
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
+	defer func() { _ = f.Cleanup() }() // it does nothing after the rename
+	backup, err := x.download(api, f.File)
+	if err != nil {
 		return err
 	}
 	if err := x.checkReplaceable(c.File, backup.State); err != nil {
 		return err
 	}
-	if err := os.Rename(f.Name(), c.File); err != nil {
+	if err := f.CloseAtomicallyReplace(); err != nil {
 		return err
 	}
 	d, err := os.Open(dir)

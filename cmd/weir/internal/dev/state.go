@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/google/renameio/v2"
+
 	"github.com/weir-project/weir/internal/base/advice"
 )
 
@@ -56,11 +58,7 @@ func (s *State) write(dir string) error {
 	if err != nil {
 		return fmt.Errorf("write %s: %w", StateFile, err)
 	}
-	path := filepath.Join(dir, StateFile)
-	if err := os.WriteFile(path+".new", append(raw, '\n'), 0o600); err != nil {
-		return fmt.Errorf("write %s: %w", StateFile, err)
-	}
-	if err := os.Rename(path+".new", path); err != nil {
+	if err := renameio.WriteFile(filepath.Join(dir, StateFile), append(raw, '\n'), 0o600, renameio.WithTempDir(dir)); err != nil {
 		return fmt.Errorf("write %s: %w", StateFile, err)
 	}
 	return nil
