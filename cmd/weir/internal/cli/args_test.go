@@ -206,7 +206,7 @@ func TestCompletion(t *testing.T) {
 	} {
 		t.Run(strings.Join(c.words, "_"), func(t *testing.T) {
 			r := run(t, shop(), append([]string{completeWord}, c.words...)...)
-			require.Equal(t, c.want, nonEmpty(strings.Split(r.stdout, "\n")))
+			require.ElementsMatch(t, c.want, nonEmpty(strings.Split(r.stdout, "\n")))
 		})
 	}
 }

@@ -84,6 +84,8 @@ type call struct {
 	flags *Connection
 	api   *client.Client
 	sent  request
+	// config is empty except in a server or agent.
+	config configuration
 	// localWarnings were found while planning a request on this machine.
 	localWarnings []*weirv1.Problem
 	// noAgent is the cluster's explanation of why a request has to be planned on this machine.

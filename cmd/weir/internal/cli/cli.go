@@ -124,7 +124,7 @@ func Run(ctx context.Context, env Env, args []string) int {
 		env.Getenv = func(string) string { return "" }
 	}
 	if len(args) > 0 && args[0] == completeWord {
-		return complete(ctx, env, args[1:])
+		return printCompletions(ctx, env, args[1:])
 	}
 	x := &call{Context: ctx, env: env, args: canonicalArgs(args)}
 	defer func() { x.log.Flush() }()
@@ -153,9 +153,6 @@ func (x *call) run() (err error) {
 			panic(e)
 		}
 	}()
-	if err := x.configure(); err != nil {
-		return err
-	}
 	parser, err := newParser(x, x.args)
 	if err != nil {
 		return fmt.Errorf("commands: %w", err)

@@ -4,10 +4,13 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/alecthomas/kong"
+	kongcompletion "github.com/jotaen/kong-completion"
+	"github.com/posener/complete"
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
@@ -71,19 +74,19 @@ end
 complete -c weir -a '(__weir_complete)'
 `
 
-// cursor is the parser state of a partial command line.
-type cursor struct {
-	node       *kong.Node
-	positional int
-	flag       *kong.Flag // the flag that awaits a value, if any
-	values     map[string]string
+// completion is one request for candidates.
+type completion struct {
+	env Env
+	// values has the flags and arguments that precede the word, by name.
+	values map[string]any
 }
 
-// complete prints completion candidates. If there are none, the shell falls back to file names.
-func complete(ctx context.Context, env Env, words []string) int {
+// printCompletions prints the candidates for the last word. If there are none, the shell falls back to file names.
+func printCompletions(ctx context.Context, env Env, words []string) int {
 	if len(words) == 0 {
 		return 1
 	}
+	current := strings.TrimPrefix(words[len(words)-1], "=")
 	earlier := canonicalArgs(rejoin(words[:len(words)-1]))
 	if len(earlier) > 0 && earlier[0] == "help" {
 		earlier = earlier[1:]
@@ -92,12 +95,16 @@ func complete(ctx context.Context, env Env, words []string) int {
 	if err != nil {
 		return 1
 	}
-	current := strings.TrimPrefix(words[len(words)-1], "=")
-	at := cursor{node: parser.Model.Node, values: map[string]string{}}
-	for _, w := range earlier {
-		at.take(w)
+	grammar, err := kongcompletion.Command(parser)
+	if err != nil {
+		return 1
 	}
-	for _, candidate := range at.candidates(ctx, env, current) {
+	completion{env: env, values: valuesOf(parser, earlier)}.addNames(ctx, parser.Model.Node, grammar)
+	args := complete.Args{All: append(slices.Clone(earlier), current), Completed: earlier, Last: current}
+	if len(earlier) > 0 {
+		args.LastCompleted = earlier[len(earlier)-1]
+	}
+	for _, candidate := range slices.Sorted(slices.Values(grammar.Predict(args))) {
 		// The shell lists candidates verbatim, and an escaped one would name something else.
 		if strings.HasPrefix(candidate, current) && terminal.Escape(candidate) == candidate {
 			_, _ = fmt.Fprintln(env.Stdout, candidate)
@@ -123,105 +130,71 @@ func rejoin(words []string) (joined []string) {
 	return joined
 }
 
-func (c *cursor) take(word string) {
-	if c.flag != nil {
-		c.values[c.flag.Name], c.flag = word, nil
-		return
+// valuesOf returns the flags and arguments of a command line, up to its first mistake.
+func valuesOf(parser *kong.Kong, words []string) map[string]any {
+	line, err := kong.Trace(parser, words)
+	if err != nil {
+		return nil
 	}
-	if name, value, given := strings.Cut(word, "="); strings.HasPrefix(word, "-") {
-		if f := c.find(name); f != nil && !f.IsBool() {
-			if given {
-				c.values[f.Name] = value
-			} else {
-				c.flag = f
-			}
-		}
-		return
-	}
-	for _, child := range c.node.Children {
-		if child.Name == word {
-			c.node, c.positional = child, 0
-			return
+	values := flagsGiven(line)
+	for _, step := range line.Path {
+		if step.Positional != nil {
+			values[step.Positional.Name] = line.Value(step).Interface()
 		}
 	}
-	if c.positional < len(c.node.Positional) {
-		p := c.node.Positional[c.positional]
-		c.values[p.Name] = word
-		if p.IsCumulative() {
-			return
-		}
-	}
-	c.positional++
+	return values
 }
 
-func (c *cursor) find(word string) *kong.Flag {
-	for _, group := range c.node.AllFlags(true) {
-		for _, f := range group {
-			if "--"+f.Name == word || (f.Short != 0 && "-"+string(f.Short) == word) {
-				return f
-			}
-		}
-	}
-	return nil
-}
+// clusterObjects are the names of the flags and arguments whose values the cluster knows.
+var clusterObjects = []string{"changefeed", "group", "shard", "node", "to", "from", "dispatcher", "operator"}
 
-func (c *cursor) candidates(ctx context.Context, env Env, current string) []string {
-	if c.flag != nil {
-		if c.flag.Enum != "" {
-			return c.flag.EnumSlice()
-		}
-		return c.names(ctx, env, c.flag.Name, current)
+// addNames makes a command and its subcommands offer the names of the cluster's objects.
+func (c completion) addNames(ctx context.Context, node *kong.Node, command complete.Command) {
+	lookUp := func(kind string) complete.PredictFunc {
+		return func(args complete.Args) []string { return c.names(ctx, kind, args.Last) }
 	}
-	var all []string
-	if strings.HasPrefix(current, "-") {
-		for _, group := range c.node.AllFlags(true) {
-			for _, f := range group {
-				all = append(all, "--"+f.Name)
-			}
-		}
-		return all
-	}
-	for _, child := range c.node.Children {
-		if !child.Hidden {
-			all = append(all, child.Name)
+	for _, f := range node.Flags {
+		if f.Enum == "" && slices.Contains(clusterObjects, f.Name) {
+			command.GlobalFlags["--"+f.Name] = lookUp(f.Name)
 		}
 	}
-	if c.positional < len(c.node.Positional) {
-		p := c.node.Positional[c.positional]
-		if p.Enum != "" {
-			return p.EnumSlice()
+	for i, p := range node.Positional {
+		kind := p.Name
+		if kind == "name" && node.Name != "create" {
+			kind = node.Parent.Name // the name in "changefeed get NAME" is a changefeed's
 		}
-		name := p.Name
-		if name == "name" && c.node.Parent != nil && c.node.Name != "create" {
-			name = c.node.Parent.Name // the name in "changefeed get NAME" is a changefeed's
+		if slices.Contains(clusterObjects, kind) {
+			command.Args.(*kongcompletion.PositionalPredictor).Predictors[i] = lookUp(kind)
 		}
-		return append(all, c.names(ctx, env, name, current)...)
 	}
-	return all
+	for _, child := range node.Children {
+		if subcommand, visible := command.Sub[child.Name]; visible {
+			c.addNames(ctx, child, subcommand)
+		}
+	}
 }
 
 // names fetches the candidate values of an argument from the cluster.
-func (c *cursor) names(ctx context.Context, env Env, kind, current string) []string {
-	switch kind {
-	case "changefeed", "group", "shard", "node", "to", "from", "dispatcher", "operator":
-	default:
+func (c completion) names(ctx context.Context, kind, current string) []string {
+	if strings.HasPrefix(current, "-") {
 		return nil
 	}
-	flags := &Connection{Dir: orElse(c.values["dir"], env.Getenv("WEIR_DIR")), Timeout: completeTimeout}
-	if servers := orElse(c.values["servers"], env.Getenv("WEIR_SERVERS")); servers != "" {
+	value := func(name, variable string) string {
+		text, _ := c.values[name].(string)
+		return orElse(text, c.env.Getenv(variable))
+	}
+	flags := &Connection{Dir: value("dir", "WEIR_DIR"), Timeout: completeTimeout}
+	flags.TLSFlags = TLSFlags{TLSCA: value("tls-ca", "WEIR_TLS_CA"), TLSCert: value("tls-cert", "WEIR_TLS_CERT"), TLSKey: value("tls-key", "WEIR_TLS_KEY")}
+	flags.Servers, _ = c.values["servers"].([]string)
+	if servers := c.env.Getenv("WEIR_SERVERS"); flags.Servers == nil && servers != "" {
 		flags.Servers = strings.Split(servers, ",")
 	}
-	flags.TLSFlags = TLSFlags{
-		TLSCA:   orElse(c.values["tls-ca"], env.Getenv("WEIR_TLS_CA")),
-		TLSCert: orElse(c.values["tls-cert"], env.Getenv("WEIR_TLS_CERT")),
-		TLSKey:  orElse(c.values["tls-key"], env.Getenv("WEIR_TLS_KEY")),
-	}
-	x := &call{Context: ctx, env: env, flags: flags}
+	x := &call{Context: ctx, env: c.env, flags: flags}
 	var found []string
 	err := x.withClient(func(ctx context.Context, api *client.Client) (err error) {
 		switch group, _, qualified := strings.Cut(current, "/"); {
 		case kind == "shard":
-			found, err = shardNames(ctx, api, c.values["group"], "")
+			found, err = shardNames(ctx, api, fmt.Sprint(c.values["group"]), "")
 		case kind == "dispatcher" && qualified:
 			found, err = shardNames(ctx, api, group, group+"/")
 		default:

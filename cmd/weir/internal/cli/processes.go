@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -149,17 +150,17 @@ func (c *serverCmd) Run(x *call) error {
 		return usage("--allow-dir and --allow-host restrict an agent").Next("add --agent, or pass them to weir agent")
 	}
 	if cfg.TLS == (identity.Files{}) && !c.Plaintext && !c.PrintConfig {
-		return c.noCertificates()
+		return c.noCertificates(x)
 	}
 	return c.run(x, func(ctx context.Context) error { return x.env.Server(ctx, cfg) })
 }
 
 // noCertificates is a usage error, so that systemd does not restart the server.
-func (c *serverCmd) noCertificates() error {
+func (c *serverCmd) noCertificates(x *call) error {
 	return commandError(client.Invalid, identity.ReasonRequired, "server %s has no certificates", c.ID).
 		Because("without TLS, every account of this machine could administer the cluster").
 		Next("%s. To accept that risk on loopback, add --plaintext, or the line `plaintext: true` to %s",
-			identity.Identity{Name: c.ID, Role: identity.Server}.HowToSecure(), orElse(c.LoadedConfig, "the configuration file"))
+			identity.Identity{Name: c.ID, Role: identity.Server}.HowToSecure(), orElse(x.config.path, "the configuration file"))
 }
 
 // addresses fills in the peers and this server's listen addresses.
@@ -264,8 +265,13 @@ func (c *agentCmd) supervise(x *call, cfg serve.AgentConfig) error {
 	signals := make(chan os.Signal, 4)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM, syscall.SIGQUIT, syscall.SIGHUP)
 	defer signal.Stop(signals)
+	entries, err := json.Marshal(x.config.entries)
+	if err != nil {
+		return err
+	}
+	args := append(slices.Clone(x.args), "--config-entries="+string(entries))
 	code, err := x.env.Supervise(serve.SuperviseConfig{
-		Agent: cfg, Program: program, Args: x.args, Stdin: x.env.Stdin, Stdout: x.env.Stdout, Stderr: x.env.Stderr, Signals: signals,
+		Agent: cfg, Program: program, Args: args, Stdin: x.env.Stdin, Stdout: x.env.Stdout, Stderr: x.env.Stderr, Signals: signals,
 	})
 	if err != nil || code == 0 {
 		return err
@@ -276,7 +282,7 @@ func (c *agentCmd) supervise(x *call, cfg serve.AgentConfig) error {
 // begin opens the process's log and handles SIGHUP. The caller defers the returned function.
 func (p *process) begin(x *call) (end func()) {
 	p.openLog(x)
-	return p.reloadOnHangup(x)
+	return x.reloadOnHangup()
 }
 
 // shutdownGrace is the time allowed beyond --stop-timeout before a forced exit.

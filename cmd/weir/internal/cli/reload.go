@@ -16,7 +16,7 @@ import (
 
 // reloadOnHangup reloads the configuration at every SIGHUP, until stop is called. The signal stays handled afterwards,
 // because its default action would kill a process that is about to exit with a meaningful status.
-func (p *process) reloadOnHangup(x *call) (stop func()) {
+func (x *call) reloadOnHangup() (stop func()) {
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP)
 	stopped := make(chan struct{})
@@ -24,7 +24,7 @@ func (p *process) reloadOnHangup(x *call) (stop func()) {
 		for {
 			select {
 			case <-hangups:
-				p.reload(x)
+				x.reload()
 			case <-stopped:
 				return
 			}
@@ -35,9 +35,13 @@ func (p *process) reloadOnHangup(x *call) (stop func()) {
 
 // reload applies the log level from the configuration file, and names the changed settings that need a restart. Certificates
 // need no action here: identity.Store compares their files twice a second, with or without a signal.
-func (p *process) reload(x *call) {
+func (x *call) reload() {
 	command := x.line.Model.Children[0] // newParser has left out the others
-	inFile, err := readSettings(p.LoadedConfig, command)
+	var inFile map[string]setting
+	entries, err := readEntries(x.config.path)
+	if err == nil {
+		inFile, err = fileSettings(x.config.path, entries, command)
+	}
 	if err != nil {
 		x.log.Print(hclog.Error, reloadMessage("reload failed, so the previous settings stay in use: %s", err))
 		return
@@ -45,11 +49,10 @@ func (p *process) reload(x *call) {
 	var needRestart []string
 	given := flagsGiven(x.line)
 	for _, f := range command.Flags {
-		if !p.fileDecides(f, given) {
+		if !x.config.fileDecides(f, given) {
 			continue
 		}
-		value, _ := inFile[f.Name].parse() // readSettings has reported any error
-		switch {
+		switch value := inFile[f.Name].value; {
 		case f.Name == "log-level" && value == nil:
 			x.log.SetLevel(f.Default)
 		case f.Name == "log-level":
@@ -65,11 +68,11 @@ func (p *process) reload(x *call) {
 }
 
 // fileDecides reports whether a setting follows the configuration file, because no flag or variable overrides it.
-func (p *process) fileDecides(f *kong.Flag, given map[string]any) bool {
-	if p.LoadedConfig == "" || !configurable(f) {
+func (c *configuration) fileDecides(f *kong.Flag, given map[string]any) bool {
+	if c.path == "" || !configurable(f) {
 		return false
 	}
-	return given[f.Name] == nil || strings.HasPrefix(p.Origin[f.Name], p.LoadedConfig+":")
+	return given[f.Name] == nil || strings.HasPrefix(c.settings[f.Name].origin, c.path+":")
 }
 
 func reloadMessage(format string, args ...any) string {

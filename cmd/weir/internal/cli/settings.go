@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"encoding/json"
 	"fmt"
 	"maps"
 	"os"
@@ -21,18 +22,27 @@ import (
 type configFlags struct {
 	Config      string `placeholder:"FILE" help:"YAML file with a line NAME: VALUE for any of these flags. Variables such as WEIR_LOG_LEVEL override it, and flags override both ($WEIR_CONFIG)."`
 	PrintConfig bool   `help:"Print the settings and where each comes from, and exit."`
-	// Origin records where a flag came from. It is a flag itself, so that a supervised agent learns it too.
-	Origin map[string]string `hidden:"" mapsep:"none"`
-	// LoadedConfig is the file that the settings were read from, which SIGHUP reads again.
-	LoadedConfig string `hidden:""`
+	// Entries replaces the file in a supervised agent, so that it restarts with its supervisor's settings even if the file has changed.
+	Entries string `hidden:"" name:"config-entries"`
+}
+
+// configuration is what the environment and the configuration file add to the command line of a server or agent. It is kong's resolver
+// for the flags that the command line does not set.
+type configuration struct {
+	// path is the file, which SIGHUP reads again, and entries is its content at startup.
+	path    string
+	entries []configfile.Entry
+	// settings has the winning source of each flag that is set in the environment or the file, but not on the command line.
+	settings map[string]setting
 }
 
 // setting is a flag's value from the environment or the configuration file.
 type setting struct {
-	flag   *kong.Flag
 	values []string
-	// origin is the flag, the variable, or FILE:LINE.
+	// origin is the variable, or FILE:LINE.
 	origin string
+	// value is the parsed form of values, or nil if there are none.
+	value any
 }
 
 // configurable reports whether the environment and the file may set a flag.
@@ -48,63 +58,59 @@ func invalidConfig(format string, args ...any) *advice.Error {
 	return commandError(client.Invalid, "CONFIG_INVALID", format, args...)
 }
 
-// configure adds the settings from the environment and the configuration file to the command line of a server or agent.
-// Kong's own resolvers would rank the file above the environment, and cannot name a line.
-func (x *call) configure() error {
-	if len(x.args) == 0 || x.args[0] != "server" && x.args[0] != "agent" {
-		return nil
+// BeforeResolve is a kong hook that reads the environment and the configuration file.
+func (*configFlags) BeforeResolve(line *kong.Context, x *call) error {
+	given, command := flagsGiven(line), line.Model.Children[0] // newParser has left out the other commands
+	if err := x.config.read(given, x.env.Getenv("WEIR_CONFIG")); err != nil {
+		return err
 	}
-	parser, err := newParser(x, x.args)
-	if err != nil {
-		return fmt.Errorf("commands: %w", err)
-	}
-	line, err := kong.Trace(parser, x.args)
-	if err != nil || line.Error != nil {
-		return nil //nolint:nilerr // parsing reports it
-	}
-	given := flagsGiven(line)
-	if given["help"] != nil || given["version"] != nil {
-		return nil
-	}
-	path := x.env.Getenv("WEIR_CONFIG")
-	if value, ok := given["config"].(string); ok {
-		path = value
-	}
-	command := parser.Model.Children[0] // newParser has left out the others
-	inFile, err := readSettings(expandHome(path), command)
+	inFile, err := fileSettings(x.config.path, x.config.entries, command)
 	if err != nil {
 		return err
 	}
-	if path != "" && len(inFile) == 0 {
-		x.holdNote("weir: %s contains no settings", path)
+	if x.config.path != "" && len(inFile) == 0 {
+		x.holdNote("weir: %s contains no settings", x.config.path)
 	}
-	var flags []string
+	x.config.settings = map[string]setting{}
 	for _, f := range command.Flags {
-		s, err := x.choose(f, given[f.Name], inFile[f.Name])
-		if err != nil {
+		if err := x.choose(f, given[f.Name], inFile[f.Name]); err != nil {
 			return err
 		}
-		flags = append(flags, s.asFlags()...)
 	}
-	x.args = slices.Concat(x.args[:1], flags, x.args[1:])
-	if path != "" {
-		// A supervised agent restarts with these settings, even if the file has changed.
-		x.args = append(x.args, "--config=", "--loaded-config="+expandHome(path))
-	}
+	line.AddResolver(kong.ResolverFunc(x.config.resolve))
 	return nil
 }
 
-func (s setting) asFlags() (args []string) {
-	for _, value := range s.values {
-		args = append(args, "--"+s.flag.Name+"="+value)
+// read finds the configuration file, and reads it unless a supervisor has passed its entries.
+func (c *configuration) read(given map[string]any, variable string) (err error) {
+	path, ok := given["config"].(string)
+	if !ok {
+		path = variable
 	}
-	if args != nil {
-		args = append(args, "--origin="+s.flag.Name+"="+s.origin)
+	c.path = expandHome(path)
+	if entries, ok := given["config-entries"].(string); ok {
+		return json.Unmarshal([]byte(entries), &c.entries)
 	}
-	return args
+	c.entries, err = readEntries(c.path)
+	return err
 }
 
-// flagsGiven returns the values of the flags on a command line, by name.
+func (c *configuration) resolve(_ *kong.Context, _ *kong.Path, f *kong.Flag) (any, error) {
+	switch s := c.settings[f.Name]; {
+	case s.value == nil:
+		return nil, nil
+	case f.IsSlice():
+		var list []any // kong takes the elements of this type as they are, and would split a string again
+		for _, element := range s.value.([]string) {
+			list = append(list, element)
+		}
+		return list, nil
+	default:
+		return s.values[0], nil
+	}
+}
+
+// flagsGiven returns the values of the flags that are not left at their defaults, by name.
 func flagsGiven(line *kong.Context) map[string]any {
 	given := map[string]any{}
 	for _, step := range line.Path {
@@ -115,39 +121,45 @@ func flagsGiven(line *kong.Context) map[string]any {
 	return given
 }
 
-// choose applies the precedence to one flag. The result has no values if the command line or the default decides.
-func (x *call) choose(f *kong.Flag, given any, inFile setting) (s setting, err error) {
+// choose applies the precedence to one flag, and reports a line of the file that loses.
+func (x *call) choose(f *kong.Flag, given any, inFile setting) (err error) {
+	winner := inFile
 	switch text := strings.TrimSpace(x.env.Getenv(variableOf(f))); {
 	case given != nil:
-		s = setting{flag: f, origin: "--" + f.Name}
+		winner = setting{origin: "--" + f.Name, value: given}
 	case text != "" && configurable(f):
-		s = newSetting(f, variableOf(f), []string{text})
+		values := []string{text}
 		if f.IsSlice() && f.Tag.Sep == -1 { // paths, which may contain commas
-			s.values = filepath.SplitList(text)
+			values = filepath.SplitList(text)
 		}
-		given, err = s.parse()
+		winner, err = newSetting(f, variableOf(f), values)
 		if err != nil {
-			return s, err
+			return err
 		}
-	default:
-		return inFile, nil
 	}
-	if value, _ := inFile.parse(); value != nil && !reflect.DeepEqual(value, given) { // readSettings has reported any error
-		x.holdNote("weir: %s overrides %s in %s", s.origin, f.Name, inFile.origin)
+	if inFile.value != nil && !reflect.DeepEqual(inFile.value, winner.value) {
+		x.holdNote("weir: %s overrides %s in %s", winner.origin, f.Name, inFile.origin)
 	}
-	return s, nil
+	if given == nil && winner.value != nil {
+		x.config.settings[f.Name] = winner
+	}
+	return nil
 }
 
-// readSettings reads and checks a configuration file. Its relative paths start at its directory.
-func readSettings(path string, command *kong.Node) (map[string]setting, error) {
-	settings := map[string]setting{}
+func readEntries(path string) ([]configfile.Entry, error) {
 	if path == "" {
-		return settings, nil
+		return nil, nil
 	}
 	entries, err := configfile.Read(path)
 	if err != nil {
 		return nil, invalidConfig("%v", err)
 	}
+	return entries, nil
+}
+
+// fileSettings checks the entries of a configuration file. Its relative paths start at its directory.
+func fileSettings(path string, entries []configfile.Entry, command *kong.Node) (map[string]setting, error) {
+	settings := map[string]setting{}
 	for _, e := range entries {
 		origin := fmt.Sprintf("%s:%d", path, e.Line)
 		i := slices.IndexFunc(command.Flags, func(f *kong.Flag) bool { return f.Name == e.Name && configurable(f) })
@@ -155,14 +167,16 @@ func readSettings(path string, command *kong.Node) (map[string]setting, error) {
 			return nil, invalidConfig("%s: unknown setting %q", origin, e.Name).
 				Next("use a flag of %s --help, without the dashes", command.FullPath())
 		}
-		s := newSetting(command.Flags[i], origin, e.Values)
-		for i, value := range s.values {
+		var values []string
+		for _, value := range e.Values {
 			value = expandHome(value)
-			if pathPlaceholder.MatchString(s.flag.PlaceHolder) && !filepath.IsAbs(value) {
-				s.values[i] = filepath.Join(filepath.Dir(path), value)
+			if pathPlaceholder.MatchString(command.Flags[i].PlaceHolder) && !filepath.IsAbs(value) {
+				value = filepath.Join(filepath.Dir(path), value)
 			}
+			values = append(values, value)
 		}
-		if _, err := s.parse(); err != nil {
+		s, err := newSetting(command.Flags[i], origin, values)
+		if err != nil {
 			return nil, err
 		}
 		settings[e.Name] = s
@@ -172,48 +186,39 @@ func readSettings(path string, command *kong.Node) (map[string]setting, error) {
 
 var pathPlaceholder = regexp.MustCompile(`^(FILE|DIR)$`)
 
-// newSetting splits the values of a list flag at commas, with or without spaces around them.
-func newSetting(f *kong.Flag, origin string, values []string) setting {
+// newSetting parses values as the flag would, because kong's own error would name the flag instead of the origin. It splits the values
+// of a list flag at commas, with or without spaces around them.
+func newSetting(f *kong.Flag, origin string, values []string) (setting, error) {
 	if f.IsSlice() && f.Tag.Sep == ',' {
 		values = strings.FieldsFunc(strings.Join(values, ","), func(r rune) bool { return strings.ContainsRune(", \t\n", r) })
 	}
-	return setting{flag: f, values: values, origin: origin}
-}
-
-// parse returns the value that the flag would take, or nil if the setting has none.
-func (s setting) parse() (any, error) {
-	if len(s.values) == 0 {
-		return nil, nil
+	s := setting{values: values, origin: origin}
+	if len(values) > 1 && !f.IsSlice() {
+		return s, invalidConfig("%s: %s is a list", origin, f.Name).Next("give one value")
 	}
-	if len(s.values) > 1 && !s.flag.IsSlice() {
-		return nil, invalidConfig("%s: %s is a list", s.origin, s.flag.Name).Next("give one value")
-	}
-	target := reflect.New(s.flag.Target.Type()).Elem()
-	for _, value := range s.values {
-		if s.flag.Enum != "" && !s.flag.EnumMap()[strings.ToLower(value)] {
-			return nil, invalidConfig("%s: %s: %q is not one of %s", s.origin, s.flag.Name, value, strings.Join(s.flag.EnumSlice(), ", "))
+	target := reflect.New(f.Target.Type()).Elem()
+	for _, value := range values {
+		if f.Enum != "" && !f.EnumMap()[strings.ToLower(value)] {
+			return s, invalidConfig("%s: %s: %q is not one of %s", origin, f.Name, value, strings.Join(f.EnumSlice(), ", "))
 		}
-		if err := s.flag.Parse(kong.ScanAsType(kong.FlagValueToken, value), target); err != nil {
-			return nil, invalidConfig("%s: %s", s.origin, strings.TrimPrefix(err.Error(), "--"))
+		if err := f.Parse(kong.ScanAsType(kong.FlagValueToken, value), target); err != nil {
+			return s, invalidConfig("%s: %s", origin, strings.TrimPrefix(err.Error(), "--"))
 		}
+		s.value = target.Interface()
 	}
-	return target.Interface(), nil
+	return s, nil
 }
 
 // noteOrigins tells where the settings that an error mentions come from, because errors speak of flags.
 func (x *call) noteOrigins(message string) {
-	if x.line == nil {
-		return
-	}
-	given := flagsGiven(x.line)
-	origins, _ := given["origin"].(map[string]string)
-	for _, name := range slices.Sorted(maps.Keys(origins)) {
-		words, _ := given[name].([]string)
-		mentioned := slices.ContainsFunc(append([]string{"--" + name, fmt.Sprint(given[name])}, words...), func(word string) bool {
+	for _, name := range slices.Sorted(maps.Keys(x.config.settings)) {
+		s := x.config.settings[name]
+		words, _ := s.value.([]string)
+		mentioned := slices.ContainsFunc(append([]string{"--" + name, fmt.Sprint(s.value)}, words...), func(word string) bool {
 			return regexp.MustCompile(`(^|[ "])` + regexp.QuoteMeta(strings.ToValidUTF8(word, "")) + `($|[ ":;,])`).MatchString(message)
 		})
 		if mentioned {
-			x.note("  %s is set in %s", name, origins[name])
+			x.note("  %s is set in %s", name, s.origin)
 		}
 	}
 }
@@ -221,7 +226,6 @@ func (x *call) noteOrigins(message string) {
 // printSettings prints the flags that are not left at their defaults, as a configuration file.
 func (x *call) printSettings() error {
 	given := flagsGiven(x.line)
-	origins, _ := given["origin"].(map[string]string)
 	for _, f := range x.line.Flags() {
 		value := given[f.Name]
 		if value == nil || !configurable(f) {
@@ -234,7 +238,8 @@ func (x *call) printSettings() error {
 		if err := printJSON(&text, value, ""); err != nil { // JSON is valid YAML
 			return err
 		}
-		if err := x.printLine("%s: %s # %s", f.Name, strings.TrimSpace(text.String()), orElse(origins[f.Name], "--"+f.Name)); err != nil {
+		origin := orElse(x.config.settings[f.Name].origin, "--"+f.Name)
+		if err := x.printLine("%s: %s # %s", f.Name, strings.TrimSpace(text.String()), origin); err != nil {
 			return err
 		}
 	}

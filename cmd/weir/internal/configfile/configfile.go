@@ -10,13 +10,11 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"regexp"
-	"strconv"
 	"strings"
-	"unicode"
-	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 
 	"github.com/weir-project/weir/internal/base/advice"
 )
@@ -42,7 +40,8 @@ func Read(path string) ([]Entry, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	entries, err := parse(text)
+	// Text that was copied from a web page has no-break spaces, which YAML would make part of a value.
+	entries, err := parse(bytes.ReplaceAll(text, []byte("\u00a0"), []byte(" ")))
 	if err != nil {
 		return nil, fmt.Errorf("%s:%w", path, err)
 	}
@@ -55,7 +54,7 @@ func load(path string) ([]byte, error) {
 		return nil, err
 	}
 	defer func() { _ = file.Close() }() // nothing was written
-	text, err := io.ReadAll(io.LimitReader(file, maxSize+1))
+	text, err := io.ReadAll(io.LimitReader(transform.NewReader(file, unicode.BOMOverride(transform.Nop)), maxSize+1))
 	if len(text) > maxSize {
 		return nil, errors.New("larger than 1 MiB, so it is not a configuration file")
 	}
@@ -66,24 +65,14 @@ func errorAt(line int, format string, args ...any) *advice.Error {
 	return advice.Errorf("%d: %s", line, fmt.Sprintf(format, args...))
 }
 
-func parse(text []byte) ([]Entry, error) {
-	if !bytes.HasPrefix(text, []byte{0xff, 0xfe}) && !bytes.HasPrefix(text, []byte{0xfe, 0xff}) { // the library decodes UTF-16
-		if err := checkUTF8(text); err != nil {
-			return nil, err
-		}
-		text = bytes.ReplaceAll(text, []byte("\u00a0"), []byte(" ")) // text copied from a web page has no-break spaces
-	}
-	return parseDocuments(text)
-}
-
-func parseDocuments(text []byte) (entries []Entry, err error) {
+func parse(text []byte) (entries []Entry, err error) {
 	decoder := yaml.NewDecoder(bytes.NewReader(text))
 	for {
 		var document yaml.Node
 		if err := decoder.Decode(&document); errors.Is(err, io.EOF) {
 			return entries, nil
 		} else if err != nil {
-			return nil, syntaxError(text, err)
+			return nil, syntaxError(err)
 		}
 		switch root := document.Content[0]; {
 		case root.Tag == "!!null":
@@ -101,36 +90,16 @@ func parseDocuments(text []byte) (entries []Entry, err error) {
 	}
 }
 
-// checkUTF8 rejects invalid UTF-8 and control characters. The YAML library would reject them too, but without a line
-// number.
-func checkUTF8(text []byte) error {
-	for i, line := range bytes.Split(text, []byte("\n")) {
-		if !utf8.Valid(line) || bytes.ContainsFunc(line, func(r rune) bool { return unicode.IsControl(r) && !unicode.IsSpace(r) }) {
-			return errorAt(i+1, "not UTF-8 text").Next("save the file as UTF-8, without control characters")
-		}
+// syntaxError adds the usual remedies to an error of the YAML library. That names a line only for some errors, and it can be the line
+// before the mistake, or the start of the enclosing block.
+func syntaxError(err error) error {
+	problem := strings.TrimPrefix(err.Error(), "yaml: ")
+	what := advice.Errorf(" invalid YAML: %s", problem)
+	if rest, hasLine := strings.CutPrefix(problem, "line "); hasLine {
+		line, cause, _ := strings.Cut(rest, ": ")
+		what = advice.Errorf("%s: invalid YAML in or after this line: %s", line, cause)
 	}
-	return nil
-}
-
-var libraryPrefix = regexp.MustCompile(`^yaml: (?:line (\d+): )?`)
-
-// syntaxError adds a line number and the usual remedies to an error of the YAML library. The library may name the start of
-// the enclosing block, or no line at all. syntaxError therefore parses longer and longer prefixes of the text, and reports
-// the first line with which the same error occurs.
-func syntaxError(text []byte, err error) error {
-	line, lines := 1, bytes.SplitAfter(text, []byte("\n"))
-	if match := libraryPrefix.FindStringSubmatch(err.Error()); match != nil && match[1] != "" {
-		line, _ = strconv.Atoi(match[1]) // the pattern matches only digits
-	}
-	const searched = 200 // each attempt parses from the start
-	for n := line; n <= min(len(lines), line+searched); n++ {
-		if e := yaml.Unmarshal(bytes.Join(lines[:n], nil), new(yaml.Node)); e != nil && e.Error() == err.Error() {
-			line = n
-			break
-		}
-	}
-	return errorAt(line, "invalid YAML: %s", libraryPrefix.ReplaceAllString(err.Error(), "")).
-		Next("write NAME: VALUE unindented, indent lists with spaces, and quote a value that begins with [ or *")
+	return what.Next("save the file as UTF-8, write NAME: VALUE unindented, indent lists with spaces, and quote a value that begins with [ or *")
 }
 
 func mapping(root *yaml.Node) ([]Entry, error) {
@@ -166,7 +135,7 @@ func values(name string, node *yaml.Node) (all []string, err error) {
 			return nil, errorAt(item.Line, "%s has nested settings", name).Next("give a value or a list of values")
 		case !strings.HasPrefix(item.Tag, "!!"):
 			return nil, errorAt(item.Line, "%s: YAML tags such as %s are not supported", name, item.Tag).Next("quote the value")
-		case strings.ContainsAny(value, "“”‘’"):
+		case strings.ContainsAny(value, "“”‘’"): // they would become part of a path, and so name a new, empty data directory
 			return nil, errorAt(item.Line, "%s: %s has typographic quotes", name, value).Next("use plain ones")
 		case item.Tag != "!!null" && value != "":
 			all = append(all, value)
