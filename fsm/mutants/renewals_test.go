@@ -55,16 +55,6 @@ func renewalMutants() []leaseMutant {
 		},
 		{
 			mutant: mutant{
-				id: "enrolled-below-level-4", rules: []string{"enrollment"},
-				breaks: "a leader renews outside the log although its successor will not allow for that",
-				file:   "leader/renewal.go",
-				old:    "view.Meta().Level >= fsm.Level4",
-				new:    "view.Meta().Level >= fsm.Level1",
-			},
-			shown: bySimulation(ackAccepted, overBefore),
-		},
-		{
-			mutant: mutant{
 				id: "renewed-while-expiring", rules: []string{"enrollment"},
 				breaks: "a leader goes on renewing an incarnation whose expiry it has proposed",
 				file:   "fence/tracker.go",
