@@ -20,7 +20,7 @@ func (s *Server) CreateChangefeed(
 	}
 	id := v.Facts.ChangefeedID
 	return &weirv1.CreateChangefeedResponse{
-		Header: s.verdictHeader(v), ChangefeedId: uint64(id), Warnings: s.jobs.Warnings(req), Plugin: s.jobs.Plugin(id),
+		Header: s.verdictHeader(v), ChangefeedId: uint64(id), Warnings: s.coordinator.Jobs().Warnings(req), Plugin: s.coordinator.Jobs().Plugin(id),
 	}, nil
 }
 
@@ -33,9 +33,9 @@ func (s *Server) CheckChangefeed(ctx context.Context, req *weirv1.CheckChangefee
 	var problems []*weirv1.Problem
 	switch {
 	case req.GetCreate() != nil:
-		problems, err = s.jobs.CheckNew(ctx, view, req.GetCreate())
+		problems, err = s.coordinator.Jobs().CheckNew(ctx, view, req.GetCreate())
 	case req.GetName() != "":
-		problems, err = s.jobs.CheckExisting(ctx, view, req.GetName())
+		problems, err = s.coordinator.Jobs().CheckExisting(ctx, view, req.GetName())
 	default:
 		err = apierror.Malformed("name", "or create must be set")
 	}
@@ -53,7 +53,7 @@ func (s *Server) UpdateChangefeed(
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.UpdateChangefeedResponse{Header: s.verdictHeader(v), Warnings: s.jobs.Warnings(req)}, nil
+	return &weirv1.UpdateChangefeedResponse{Header: s.verdictHeader(v), Warnings: s.coordinator.Jobs().Warnings(req)}, nil
 }
 
 // PauseChangefeed implements weir.v1.
@@ -75,7 +75,7 @@ func (s *Server) ResumeChangefeed(
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.ResumeChangefeedResponse{Header: s.verdictHeader(v), Run: v.Facts.Run, Warnings: s.jobs.Warnings(req)}, nil
+	return &weirv1.ResumeChangefeedResponse{Header: s.verdictHeader(v), Run: v.Facts.Run, Warnings: s.coordinator.Jobs().Warnings(req)}, nil
 }
 
 // RemoveChangefeed implements weir.v1.

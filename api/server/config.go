@@ -12,6 +12,7 @@ import (
 
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/rpc/coordination"
 )
 
 // Config configures a Server. A field is required unless it is optional, deprecated or has a default.
@@ -27,6 +28,8 @@ type Config struct {
 
 	Backend  Backend
 	Sessions Sessions
+	// Coordinator creates the part that does the work for changefeeds.
+	Coordinator func(coordination.Server) coordination.Coordinator
 	// AcceptsSessions reports whether this server, while it leads, can renew leases. Nil means whenever the Backend has contact,
 	// which a slow disk interrupts too.
 	AcceptsSessions func() bool
@@ -124,6 +127,7 @@ func (c *Config) Validate() error {
 		{c.Listener != nil, "Listener"},
 		{c.Backend != nil, "Backend"},
 		{c.Sessions != nil, "Sessions"},
+		{c.Coordinator != nil, "Coordinator"},
 		{c.Timers != nil, "Timers"},
 		{c.Logger != nil, "Logger"},
 		{c.Wall != nil, "Wall"},

@@ -43,8 +43,7 @@ func (s *Server) nodeToProto(view *fsm.View, n fsm.Node) *weirv1.Node {
 		out.SourceSchemes, out.SinkSchemes = schemes.Sources, schemes.Sinks
 	}
 	if s.host.Leadership().Leading {
-		declared := s.tasks.DeclarationOf(n.Incarnation)
-		out.Version, out.Capabilities = declared.Version, declared.Capabilities
+		out.Version, out.Capabilities = s.coordinator.Tasks().DeclarationOf(n.Incarnation)
 	}
 	if s.config.Soft == nil {
 		return out

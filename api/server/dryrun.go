@@ -41,7 +41,7 @@ func (s *Server) verdictFor(ctx context.Context, view *fsm.View, req mutation) (
 		}
 	}
 	if commands.NeedsAgent(view, req) {
-		return s.jobs.DryRun(ctx, view, req)
+		return s.coordinator.Jobs().DryRun(ctx, view, req)
 	}
 	command, err := commands.Of(view, req)
 	if err != nil {

@@ -25,7 +25,7 @@ func (s *Server) mutate(ctx context.Context, req mutation) (fsm.Verdict, error) 
 
 func (s *Server) mutateAt(ctx context.Context, view *fsm.View, req mutation) (fsm.Verdict, error) {
 	if commands.NeedsAgent(view, req) {
-		return s.jobs.Decide(ctx, req)
+		return s.coordinator.Jobs().Decide(ctx, req)
 	}
 	if first, retry := commands.CachedVerdict(view, req); retry {
 		return first, s.host.Rejection(first)

@@ -185,7 +185,7 @@ func (s *Server) Session(
 	if s.isWorker(&hello) {
 		leader.worker = hello.Node
 	}
-	s.tasks.Declare(&hello)
+	s.coordinator.Tasks().Declare(&hello)
 	if err := stream.SendHeader(metadata.Pairs(outcome.MetaSession, outcome.MetaSessionAccepted)); err != nil {
 		return err
 	}

@@ -28,15 +28,11 @@ import (
 	"github.com/weir-project/weir/api/internal/watch"
 	"github.com/weir-project/weir/api/internal/workertext"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/dispatcher/coordinator/inspector"
-	"github.com/weir-project/weir/dispatcher/coordinator/jobs"
-	"github.com/weir-project/weir/dispatcher/coordinator/reconciler"
-	"github.com/weir-project/weir/dispatcher/coordinator/taskboard"
-	"github.com/weir-project/weir/dispatcher/coordinator/verification"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/identity"
 	"github.com/weir-project/weir/internal/base/identity/grpctls"
+	"github.com/weir-project/weir/internal/rpc/coordination"
 	"github.com/weir-project/weir/internal/rpc/host"
 )
 
@@ -98,14 +94,10 @@ type Server struct {
 	audit        *audit.Log
 	clocks       *wallclocks.Clocks
 
-	host       *host.Host
-	tasks      *taskboard.Board
-	jobs       *jobs.Manager
-	inspector  *inspector.Inspector
-	reconciler *reconciler.Reconciler
-	verifier   *verification.Verifier
-	watches    *watch.Engine
-	history    *history.Recorder
+	host        *host.Host
+	coordinator coordination.Coordinator
+	watches     *watch.Engine
+	history     *history.Recorder
 
 	links   reach.Links
 	demands reach.Demands
@@ -200,13 +192,7 @@ func (s *Server) assemble() {
 		Leadership: func() host.Leadership { return host.Leadership(s.replica.Leadership()) },
 	})
 	s.audit = audit.New(c.Logger.Named("audit"), cmp.Or(c.ChangeLogger, c.Logger).Named("audit"))
-	s.tasks = taskboard.New(s.host)
-	s.jobs = jobs.New(jobs.Config{Host: s.host, Tasks: s.tasks, MaxCommand: s.limits.Command, HeardAge: s.heardAge})
-	s.inspector = inspector.New(s.host, s.tasks)
-	s.reconciler = reconciler.New(s.host, s.tasks, func(ctx context.Context, table fsm.TableID) (*weirv1.TableVerification, error) {
-		return s.verifier.VerifyReplica(ctx, table)
-	})
-	s.verifier = verification.New(s.host, s.tasks, s.reconciler)
+	s.coordinator = c.Coordinator(coordination.Server{Host: s.host, MaxCommand: s.limits.Command, HeardAge: s.heardAge, Health: s.healthToProto})
 	s.watches = watch.New(s.host, s.log, s.limits.Watchers, s.limits.WatchBuffer)
 	s.history = history.New(s.host, historySource{s}, c.HistoryDir)
 }
@@ -359,16 +345,7 @@ func (s *Server) sweep(ctx context.Context) {
 		if s.host.Stopping() {
 			return
 		}
-		s.verifier.Age(host.SweepPeriod)
-		view, err := s.host.LeaderView()
-		if err != nil {
-			continue
-		}
-		s.tasks.ForgetEnded(view)
-		s.inspector.Sweep(ctx, view)
-		s.reconciler.Sweep(ctx, view)
-		s.verifier.StartDue(ctx, view)
-		s.jobs.Sweep(ctx, view)
+		s.coordinator.Sweep(ctx)
 	}
 }
 

@@ -4,13 +4,13 @@ import (
 	"context"
 
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/dispatcher/coordinator/jobs"
+	"github.com/weir-project/weir/dispatcher/changefeed/slotname"
 	"github.com/weir-project/weir/fsm"
 )
 
 // inspect runs a read-only task, and returns its result together with a view that was read after the task.
 func (s *Server) inspect(ctx context.Context, q query, task *weirv1.Task) (*weirv1.TaskResult, *fsm.View, *weirv1.ResponseHeader, error) {
-	result, err := s.tasks.Run(ctx, task)
+	result, err := s.coordinator.Tasks().Run(ctx, task)
 	if err != nil {
 		return nil, nil, nil, err
 	}
@@ -44,7 +44,7 @@ func (s *Server) ListSlots(ctx context.Context, req *weirv1.ListSlotsRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	owners := jobs.SlotOwners(view)
+	owners := slotname.OwnersIn(view)
 	for _, slot := range result.GetSlots() {
 		state, changefeed := owners.Classify(slot.GetName(), slot.GetState() == weirv1.SlotState_SLOT_STATE_READING)
 		slot.State, slot.Changefeed = weirv1.SlotState(state), changefeed
@@ -60,7 +60,7 @@ func (s *Server) InstallEventTrigger(
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.InstallEventTriggerResponse{Header: s.verdictHeader(v), Warnings: s.jobs.Warnings(req)}, nil
+	return &weirv1.InstallEventTriggerResponse{Header: s.verdictHeader(v), Warnings: s.coordinator.Jobs().Warnings(req)}, nil
 }
 
 // UninstallEventTrigger implements weir.v1.

@@ -15,7 +15,9 @@ func (s *Server) AddTables(ctx context.Context, req *weirv1.AddTablesRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.AddTablesResponse{Header: s.verdictHeader(v), Start: nodewire.FromPosition(v.Facts.At), Warnings: s.jobs.Warnings(req)}, nil
+	return &weirv1.AddTablesResponse{
+		Header: s.verdictHeader(v), Start: nodewire.FromPosition(v.Facts.At), Warnings: s.coordinator.Jobs().Warnings(req),
+	}, nil
 }
 
 // DropTables implements weir.v1.

@@ -10,12 +10,12 @@ import (
 
 // PollTasks implements weir.v1.
 func (s *Server) PollTasks(ctx context.Context, req *weirv1.PollTasksRequest) (*weirv1.PollTasksResponse, error) {
-	return s.tasks.Poll(ctx, req)
+	return s.coordinator.Tasks().Poll(ctx, req)
 }
 
 // ConfirmTask implements weir.v1.
 func (s *Server) ConfirmTask(ctx context.Context, req *weirv1.ConfirmTaskRequest) (*weirv1.ConfirmTaskResponse, error) {
-	current, err := s.tasks.Confirm(ctx, req.GetNode(), req.GetTask())
+	current, err := s.coordinator.Tasks().Confirm(ctx, req.GetNode(), req.GetTask())
 	if err != nil {
 		return nil, err
 	}
@@ -30,14 +30,14 @@ func (s *Server) FinishTask(_ context.Context, req *weirv1.FinishTaskRequest) (*
 	if req.GetResult() == nil {
 		return nil, apierror.Malformed("result", "is missing")
 	}
-	s.tasks.Finish(req.GetNode(), req.GetTask(), req.GetResult())
+	s.coordinator.Tasks().Finish(req.GetNode(), req.GetTask(), req.GetResult())
 	return &weirv1.FinishTaskResponse{}, nil
 }
 
 // ChecksAccess reports whether an incarnation has shown that it performs [Server.CheckAccess], by polling for tasks.
-func (s *Server) ChecksAccess(inc fsm.Incarnation) bool { return s.tasks.HasPolled(inc) }
+func (s *Server) ChecksAccess(inc fsm.Incarnation) bool { return s.coordinator.Tasks().HasPolled(inc) }
 
 // CheckAccess has a node test its access to the source and the sink of a changefeed. A failed test is a result, not an error.
 func (s *Server) CheckAccess(ctx context.Context, node fsm.Node, feed fsm.Changefeed) (*weirv1.TaskResult, error) {
-	return s.tasks.CheckAccess(ctx, node, feed)
+	return s.coordinator.Tasks().CheckAccess(ctx, node, feed)
 }

@@ -21,12 +21,12 @@ func (s *Server) VerifyChangefeed(ctx context.Context, req *weirv1.VerifyChangef
 		return nil, err
 	}
 	if req.GetCancel() {
-		s.verifier.Cancel(req)
+		s.coordinator.Verifications().Cancel(req)
 		return &weirv1.VerifyChangefeedResponse{Header: header}, nil
 	}
 	waiting, cancel := longPoll(ctx, req.GetWaitMs())
 	defer cancel()
-	resp, err := s.verifier.Poll(waiting, view, req)
+	resp, err := s.coordinator.Verifications().Poll(waiting, view, req)
 	if err != nil {
 		return nil, err
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/server"
+	"github.com/weir-project/weir/dispatcher/coordinator"
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
@@ -110,7 +111,7 @@ func New(cfg Config) (*Plane, error) {
 	replica.Node = p.Node
 	p.API, err = server.New(server.Config{
 		ID: raft.ID, Listener: cfg.Listener, HTTP: cfg.HTTP, PeerDial: cfg.PeerDial, Backend: replica,
-		Sessions: leader, AcceptsSessions: leader.AcceptsSessions,
+		Sessions: leader, AcceptsSessions: leader.AcceptsSessions, Coordinator: coordinator.New,
 		Exits: leader, Soft: softState{leader}, Timers: cfg.Timers, HistoryDir: cfg.HistoryDir,
 		Logger: cfg.Logger.Named("api"), ChangeLogger: cmp.Or(cfg.ChangeLogger, cfg.Logger).Named("api"), Wall: cfg.Wall, TimeLeft: timeLeft(leader),
 		Tick: cfg.Timing.Tick, Heartbeat: cfg.Timing.Heartbeat, Version: version.String(),

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/weir-project/weir/api/server"
+	"github.com/weir-project/weir/dispatcher/coordinator"
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
@@ -66,7 +67,7 @@ func (c *Cluster) serve() {
 	replica := backend.Leader{Log: c.log, Self: server.RaftMember{ID: serverID, Address: serverAddress, Voter: true}}
 	api, err := server.New(server.Config{
 		ID: serverID, Listener: c.listener, Backend: replica, Sessions: leader, Exits: leader, Soft: softState{leader},
-		Timers: clock.SystemTimers{}, Logger: hclog.NewNullLogger(), Wall: wallMS, PeerDial: c.dial,
+		Timers: clock.SystemTimers{}, Logger: hclog.NewNullLogger(), Wall: wallMS, PeerDial: c.dial, Coordinator: coordinator.New,
 		Tick: timing.Tick, Heartbeat: timing.Heartbeat,
 	})
 	c.must(err)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/server"
+	"github.com/weir-project/weir/dispatcher/coordinator"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/testing/memlog"
@@ -86,7 +87,7 @@ func (c *Cluster) start(id fsm.ServerID, ids []fsm.ServerID, options []Option) {
 	}
 	config := server.Config{
 		ID: id, Listener: s.listener, Backend: s.Replica, Sessions: s.Replica, Soft: s.Replica, Timers: clock.SystemTimers{},
-		Logger: hclog.NewNullLogger(), Wall: func() int64 { return 1 }, PeerDial: c.Dial,
+		Logger: hclog.NewNullLogger(), Wall: func() int64 { return 1 }, PeerDial: c.Dial, Coordinator: coordinator.New,
 		Tick: 100 * time.Millisecond, Heartbeat: 250 * time.Millisecond,
 	}
 	for _, o := range options {

@@ -5,6 +5,8 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"strings"
+
+	"github.com/weir-project/weir/fsm"
 )
 
 // Prefix begins every name.
@@ -45,4 +47,15 @@ func slug(name string, most int) string {
 		b.WriteByte(c)
 	}
 	return b.String()
+}
+
+// OwnersIn relates replication slots to the changefeeds in a view.
+func OwnersIn(view *fsm.View) Owners {
+	var names []string
+	for feed := range view.Changefeeds() {
+		if len(feed.SlotSources()) > 0 {
+			names = append(names, feed.Name)
+		}
+	}
+	return NewOwners(view.Meta().Cluster, names)
 }

@@ -160,20 +160,9 @@ func cleanTask(view *fsm.View, req *weirv1.CleanSinkRequest) (*weirv1.Task, erro
 }
 
 func dropSlotTask(view *fsm.View, req *weirv1.DropSlotRequest) (*weirv1.Task, error) {
-	if state, _ := SlotOwners(view).Classify(req.GetSlot(), false); state != slotname.Leaked && !req.GetForce() {
+	if state, _ := slotname.OwnersIn(view).Classify(req.GetSlot(), false); state != slotname.Leaked && !req.GetForce() {
 		return nil, apierror.TaskFailure(taskreason.SlotInUse, "slot %q belongs to a changefeed or to another cluster", req.GetSlot()).
 			Next("remove the changefeed, or set force")
 	}
 	return dropTask(req.GetSource(), req.GetSlot()), nil
-}
-
-// SlotOwners relates replication slots to the changefeeds in a view.
-func SlotOwners(view *fsm.View) slotname.Owners {
-	var names []string
-	for feed := range view.Changefeeds() {
-		if len(feed.SlotSources()) > 0 {
-			names = append(names, feed.Name)
-		}
-	}
-	return slotname.NewOwners(view.Meta().Cluster, names)
 }

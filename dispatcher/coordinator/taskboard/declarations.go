@@ -43,9 +43,9 @@ func (b *Board) declare(inc fsm.Incarnation, version string, capabilities []stri
 	b.declared[inc] = Declaration{Version: cmp.Or(version, known.Version), Capabilities: all[:min(len(all), maxCapabilities)]}
 }
 
-// DeclarationOf returns the zero value if the incarnation has declared nothing to this server.
-func (b *Board) DeclarationOf(inc fsm.Incarnation) Declaration {
+// DeclarationOf returns zero values if the incarnation has declared nothing to this server.
+func (b *Board) DeclarationOf(inc fsm.Incarnation) (version string, capabilities []string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.declared[inc]
+	return b.declared[inc].Version, b.declared[inc].Capabilities
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/cmd/weir/internal/localplan"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/dispatcher/agent/tasks"
 	"github.com/weir-project/weir/internal/base/advice"
@@ -151,7 +152,7 @@ func (x *call) check(ctx context.Context, api *client.Client, req *weirv1.CheckC
 		return problems, err
 	}
 	x.note("weir: checking from this machine, because no agent could run the check")
-	warnings, err := api.PlanLocally(ctx, req, client.LocalPlanning{Run: runLocally, Read: x.read()})
+	warnings, err := localplan.Plan(ctx, api, req, localplan.Options{Run: runLocally, Read: x.read()})
 	if problems := tasks.ProblemsOf(err); problems != nil {
 		return problems, nil
 	}

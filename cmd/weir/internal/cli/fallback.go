@@ -9,6 +9,7 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/cmd/weir/internal/localplan"
 	"github.com/weir-project/weir/dispatcher/agent/tasks"
 	"github.com/weir-project/weir/dispatcher/changefeed/slotname"
 	"github.com/weir-project/weir/dispatcher/changefeed/taskreason"
@@ -34,7 +35,7 @@ func needsFallback(err error) bool {
 func (x *call) planLocally(ctx context.Context, api *client.Client, m Mutation, req proto.Message, do sendFunc) error {
 	runner := &localRunner{x: x}
 	runner.create, _ = proto.Clone(req).(*weirv1.CreateChangefeedRequest)
-	warnings, err := api.PlanLocally(ctx, req, client.LocalPlanning{Run: runner.run, Read: x.read(), CheckOnly: m.DryRun || x.sent.decided()})
+	warnings, err := localplan.Plan(ctx, api, req, localplan.Options{Run: runner.run, Read: x.read(), CheckOnly: m.DryRun || x.sent.decided()})
 	if err == nil {
 		x.localWarnings = warnings
 		err = x.mutateWith(ctx, api, m, req, do)

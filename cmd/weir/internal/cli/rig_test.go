@@ -19,6 +19,7 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/server"
+	"github.com/weir-project/weir/dispatcher/coordinator"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/testing/cluster"
@@ -85,7 +86,7 @@ func newScriptedRigAt(t *testing.T, level uint32) *rig {
 	r.apply(&fsm.SetFeatureLevel{Level: level})
 	r.apply(&fsm.Tick{ElapsedMS: 100}) // clients raise a request time of 0 to 1, which the next entry would have too
 	s, err := server.New(server.Config{
-		ID: "s1", Listener: listener, Backend: script, Sessions: script,
+		ID: "s1", Listener: listener, Backend: script, Sessions: script, Coordinator: coordinator.New,
 		Timers: clock.SystemTimers{}, Logger: hclog.NewNullLogger(), Wall: func() int64 { return 0 }, Tick: time.Second, Heartbeat: time.Second,
 	})
 	require.NoError(t, err)

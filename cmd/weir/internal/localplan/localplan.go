@@ -1,4 +1,5 @@
-package client
+// Package localplan lets the command line plan a request for a changefeed by itself, if no agent can reach the databases.
+package localplan
 
 import (
 	"cmp"
@@ -7,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/changefeed/slotname"
 	"github.com/weir-project/weir/dispatcher/coordinator/planning"
@@ -15,8 +17,8 @@ import (
 	"github.com/weir-project/weir/internal/rpc/outcome"
 )
 
-// LocalPlanning configures [Client.PlanLocally].
-type LocalPlanning struct {
+// Options configures [Plan].
+type Options struct {
 	// Run runs a task with this process's files and credentials, as an agent would. It returns a failure as an error.
 	Run func(context.Context, *weirv1.Task) (*weirv1.TaskResult, error)
 	// Read applies to the reads that describe the changefeed and the cluster to the tasks.
@@ -25,35 +27,35 @@ type LocalPlanning struct {
 	CheckOnly bool
 }
 
-// PlanLocally does in this process what the leader otherwise has agents do for a request. It is for a cluster that has responded
+// Plan does in this process what the leader otherwise has agents do for a request. It is for a cluster that has responded
 // with NO_CAPABLE_NODE. It returns the warnings that the tasks have found.
 //
 // The request is a CreateChangefeedRequest, UpdateChangefeedRequest, ResumeChangefeedRequest, AddTablesRequest or
-// AdmitOperatorRequest. PlanLocally rewrites it so that it needs no agent, and the caller then sends it. If Run was given a task
+// AdmitOperatorRequest. Plan rewrites it so that it needs no agent, and the caller then sends it. If Run was given a task
 // that creates a slot, and that task or the request is rejected, the caller has to drop the slot.
 //
-// For a CheckChangefeedRequest, PlanLocally only runs the check.
-func (c *Client) PlanLocally(ctx context.Context, req proto.Message, options LocalPlanning) ([]*weirv1.Problem, error) {
+// For a CheckChangefeedRequest, Plan only runs the check.
+func Plan(ctx context.Context, c *client.Client, req proto.Message, options Options) ([]*weirv1.Problem, error) {
 	status, err := c.Status(ctx, false, options.Read)
 	if err != nil {
 		return nil, err
 	}
-	local := &localRunner{LocalPlanning: options, client: c, status: status}
+	local := &localRunner{Options: options, client: c, status: status}
 	switch r := req.(type) {
 	case *weirv1.CheckChangefeedRequest:
 		return local.checkChangefeed(ctx, r)
 	case commands.Request:
 		return local.plan(ctx, r)
 	default:
-		return nil, &Error{Class: Invalid, Reason: outcome.ReasonMalformed, Message: fmt.Sprintf("%T cannot be planned", req)}
+		return nil, &client.Error{Class: client.Invalid, Reason: outcome.ReasonMalformed, Message: fmt.Sprintf("%T cannot be planned", req)}
 	}
 }
 
-// localRunner is the client's planning.Runner and planning.Catalog.
+// localRunner is the command line's planning.Runner and planning.Catalog.
 type localRunner struct {
-	LocalPlanning
+	Options
 
-	client *Client
+	client *client.Client
 	status *weirv1.GetStatusResponse
 }
 
@@ -78,7 +80,7 @@ func (l *localRunner) target(ctx context.Context, req proto.Message) (planning.T
 	target, err := planning.TargetOf(ctx, l, req)
 	switch req.(type) {
 	case *weirv1.UpdateChangefeedRequest, *weirv1.ResumeChangefeedRequest:
-		if Reason(err) == fsm.UnknownChangefeed.String() { // the request can be sent all the same, and gets that verdict
+		if client.Reason(err) == fsm.UnknownChangefeed.String() { // the request can be sent all the same, and gets that verdict
 			target, err = planning.Target{}, nil
 		}
 	}
@@ -155,7 +157,7 @@ func (l *localRunner) Changefeed(ctx context.Context, name string) (planning.Tar
 // finished operators are searched too.
 func (l *localRunner) TableOf(ctx context.Context, dispatcher uint64) (string, *weirv1.TableRef, error) {
 	d, err := l.client.Dispatcher(ctx, dispatcher, l.Read)
-	if Reason(err) != fsm.UnknownDispatcher.String() {
+	if client.Reason(err) != fsm.UnknownDispatcher.String() {
 		return d.GetChangefeed(), &weirv1.TableRef{Schema: d.GetSchema(), Name: d.GetTable()}, err
 	}
 	past := &weirv1.ListOperatorsRequest{Read: l.Read, State: weirv1.OperatorState_OPERATOR_STATE_FINISHED, Dispatcher: dispatcher}
@@ -189,7 +191,7 @@ func (l *localRunner) preflightOf(ctx context.Context, changefeed string) (*weir
 			Creating: feed.GetStatus() == weirv1.ChangefeedStatus_CHANGEFEED_STATUS_CREATING, Patterns: feed.GetPatterns(),
 		}
 		tables, err := l.client.Tables(ctx, feed.GetName(), l.Read)
-		if err != nil && Reason(err) != fsm.UnknownChangefeed.String() {
+		if err != nil && client.Reason(err) != fsm.UnknownChangefeed.String() {
 			return nil, err
 		}
 		for _, t := range tables {
