@@ -13,6 +13,7 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/cmd/weir/internal/cli"
+	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
 	"github.com/weir-project/weir/cmd/weir/internal/dev"
 	"github.com/weir-project/weir/cmd/weir/internal/proctree"
 	"github.com/weir-project/weir/cmd/weir/internal/serve"
@@ -36,9 +37,9 @@ func run() int {
 	}
 	// The handler stays installed until exit, so that a duplicate signal cannot kill a process that has stopped cleanly.
 	ctx, _ := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	return cli.Run(ctx, cli.Env{
+	return cli.Run(ctx, call.Env{
 		Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Terminal: terminal(), User: userName(), Getenv: os.Getenv,
-		Interactive: interactive(), Certificates: cli.PackagedCertificates,
+		Interactive: interactive(), Certificates: call.PackagedCertificates,
 		Connect: client.New, Server: withinMemoryLimit(serve.ServerWaitingForSpace), Agent: withinMemoryLimit(serve.Agent),
 		Supervise: serve.Supervise, Dev: dev.Run,
 	}, os.Args[1:])

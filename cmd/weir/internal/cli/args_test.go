@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"pgregory.net/rapid"
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/dev"
@@ -132,16 +131,6 @@ func TestDevFlags(t *testing.T) {
 	require.True(t, r.dev.Exit)
 	r = runIn(t.Context(), shop(), "dev")
 	require.NotZero(t, r.dev.Seed, "a run without a seed makes one")
-}
-
-// Text in parentheses or quotes is not split, and no text is lost.
-func TestSplitOutside(t *testing.T) {
-	require.Equal(t, []string{"a", "at=(1,\"x,)\"):2"}, splitOutside(`a,at=(1,"x,)"):2`, ','))
-	require.Equal(t, []string{`(1,"x:\":"):2`}, splitOutside(`(1,"x:\":"):2`, ',')[:1])
-	rapid.Check(t, func(t *rapid.T) {
-		text := rapid.StringMatching(`[a,:()"\\]{0,12}`).Draw(t, "text")
-		require.Equal(t, text, strings.Join(splitOutside(text, ','), ","))
-	})
 }
 
 func TestScenario(t *testing.T) {

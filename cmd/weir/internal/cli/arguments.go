@@ -49,16 +49,3 @@ func globalFlagLength(arg string) int {
 	}
 	return globalFlags[name]
 }
-
-// asksForJSON reports whether a command line that could not be parsed has selected JSON output.
-func asksForJSON(args []string) bool {
-	for i, arg := range args {
-		switch {
-		case arg == "--":
-			return false
-		case arg == "-ojson", arg == "--output=json", arg == "json" && i > 0 && (args[i-1] == "-o" || args[i-1] == "--output"):
-			return true
-		}
-	}
-	return false
-}

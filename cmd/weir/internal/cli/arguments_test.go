@@ -7,6 +7,8 @@ import (
 	"github.com/alecthomas/kong"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
+	"github.com/weir-project/weir/cmd/weir/internal/cli/changefeed"
 	"github.com/weir-project/weir/fsm"
 )
 
@@ -32,7 +34,7 @@ func TestEquivalentCommandLines(t *testing.T) {
 }
 
 func TestEveryConnectionFlagIsGlobal(t *testing.T) {
-	for _, f := range kong.Must(&Connection{}, kong.NoDefaultHelp()).Model.Flags {
+	for _, f := range kong.Must(&call.Connection{}, kong.NoDefaultHelp()).Model.Flags {
 		require.Equal(t, map[bool]int{true: 1, false: 2}[f.IsBool()], globalFlags["--"+f.Name], f.Name)
 	}
 }
@@ -45,9 +47,9 @@ func TestHelpListsOwnFlagsFirst(t *testing.T) {
 
 func TestCommasSeparateTablesButNotKeysOrNames(t *testing.T) {
 	require.Equal(t, []string{"a", "b,split=2", `c,at=(1,"x,y"):(2,z)`, "d", "f(x,y)"},
-		splitTableSpecs([]string{`a,b,split=2,c,at=(1,"x,y"):(2,z), d`, "f(x,y)"}))
+		changefeed.SplitTableSpecs([]string{`a,b,split=2,c,at=(1,"x,y"):(2,z), d`, "f(x,y)"}))
 	require.Equal(t, []string{"a,b", "a,b*", "c", "d*", "e,f", "g", "*,*", "h,"},
-		splitNames([]string{"a,b", "a,b*", "c,d*", `e\,f,g`, "*,*", "h,"}, []fsm.TableRef{{Schema: "public", Name: "a,b"}}))
+		changefeed.SplitNames([]string{"a,b", "a,b*", "c,d*", `e\,f,g`, "*,*", "h,"}, []fsm.TableRef{{Schema: "public", Name: "a,b"}}))
 	f := shop()
 	f.tables[0].Name = "a,b"
 	require.Regexp(t, "^a,b dropped", run(t, f, "table", "drop", "shop", "--table", "a,b").stdout)

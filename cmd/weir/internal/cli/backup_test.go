@@ -10,13 +10,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/cmd/weir/internal/cli/cluster"
 	"github.com/weir-project/weir/fsm"
 )
 
 func TestBackupAndRestore(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "backup")
-	described := func(got result) (row backupRow) {
+	described := func(got result) (row cluster.BackupRow) {
 		require.Equal(t, ExitOK, got.code, got.stderr)
 		require.NoError(t, json.Unmarshal([]byte(got.stdout), &row))
 		row.Source = ""
@@ -26,7 +27,7 @@ func TestBackupAndRestore(t *testing.T) {
 		return run(t, &fakeServer{},
 			append([]string{"server", "restore", "-o", "json", "--id", "s1", "--data", filepath.Join(dir, into)}, args...)...)
 	}
-	var want backupRow
+	var want cluster.BackupRow
 	synctest.Test(t, func(t *testing.T) {
 		r := newClusterRig(t)
 		r.apply(&fsm.CreateChangefeed{Name: "f", Source: "x:a", Sink: "x:b", SinkFenced: true})

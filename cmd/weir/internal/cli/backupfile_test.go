@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/cmd/weir/internal/cli/cluster"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/fsm/logcodec"
 )
@@ -38,7 +39,7 @@ func clusterAt(t *testing.T, cluster string, generations ...fsm.Generation) *fak
 func TestBackupHasItsCreationTime(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "backup")
 	require.Equal(t, ExitOK, run(t, clusterAt(t, "a", 7), "backup", "create", file).code)
-	var row backupRow
+	var row cluster.BackupRow
 	require.NoError(t, json.Unmarshal([]byte(run(t, &fakeServer{}, "backup", "verify", "-o", "json", file).stdout), &row))
 	require.Equal(t, "2000-01-01T00:00:00Z", row.Created, "run uses fake time")
 	require.Contains(t, run(t, &fakeServer{}, "server", "restore", "--id", "s1", "--data", t.TempDir(), file).stdout, row.Created)

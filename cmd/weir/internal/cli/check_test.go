@@ -17,6 +17,7 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
 	"github.com/weir-project/weir/dispatcher"
 	pgsink "github.com/weir-project/weir/dispatcher/sink/postgres"
 	"github.com/weir-project/weir/dispatcher/source/postgres"
@@ -34,12 +35,12 @@ func execAt(t *testing.T, d database.Database, statements string) {
 }
 
 // problems runs changefeed check, and returns the errors.
-func (r *postgresRig) problems(arguments string) (errs []ProblemRow) {
+func (r *postgresRig) problems(arguments string) (errs []call.ProblemRow) {
 	r.t.Helper()
 	got := r.run("changefeed check -o json " + arguments)
 	var report struct {
 		OK       bool
-		Problems []ProblemRow
+		Problems []call.ProblemRow
 	}
 	require.NoError(r.t, json.Unmarshal([]byte(got.stdout), &report), got.stderr)
 	for _, p := range report.Problems {
@@ -53,7 +54,7 @@ func (r *postgresRig) problems(arguments string) (errs []ProblemRow) {
 	return errs
 }
 
-func reasonsOf(problems []ProblemRow) (reasons []string) {
+func reasonsOf(problems []call.ProblemRow) (reasons []string) {
 	for _, p := range problems {
 		reasons = append(reasons, p.Reason)
 	}

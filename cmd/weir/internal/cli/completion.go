@@ -14,6 +14,7 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/cmd/weir/internal/terminal"
 	"github.com/weir-project/weir/internal/base/shellword"
@@ -34,9 +35,9 @@ type completionCmd struct {
 }
 
 // Run prints the script.
-func (c *completionCmd) Run(x *call) error {
+func (c *completionCmd) Run(x *call.Call) error {
 	script := map[string]string{"bash": bashScript, "zsh": zshScript, "fish": fishScript}[c.Shell]
-	_, err := io.WriteString(x.env.Stdout, script)
+	_, err := io.WriteString(x.Env.Stdout, script)
 	return err
 }
 
@@ -76,13 +77,13 @@ complete -c weir -a '(__weir_complete)'
 
 // completion is one request for candidates.
 type completion struct {
-	env Env
+	env call.Env
 	// values has the flags and arguments that precede the word, by name.
 	values map[string]any
 }
 
 // printCompletions prints the candidates for the last word. If there are none, the shell falls back to file names.
-func printCompletions(ctx context.Context, env Env, words []string) int {
+func printCompletions(ctx context.Context, env call.Env, words []string) int {
 	if len(words) == 0 {
 		return 1
 	}
@@ -91,7 +92,7 @@ func printCompletions(ctx context.Context, env Env, words []string) int {
 	if len(earlier) > 0 && earlier[0] == "help" {
 		earlier = earlier[1:]
 	}
-	parser, err := newParser(&call{env: env}, earlier)
+	parser, err := newParser(&call.Call{Env: env}, earlier)
 	if err != nil {
 		return 1
 	}
@@ -136,7 +137,7 @@ func valuesOf(parser *kong.Kong, words []string) map[string]any {
 	if err != nil {
 		return nil
 	}
-	values := flagsGiven(line)
+	values := call.FlagsGiven(line)
 	for _, step := range line.Path {
 		if step.Positional != nil {
 			values[step.Positional.Name] = line.Value(step).Interface()
@@ -181,17 +182,17 @@ func (c completion) names(ctx context.Context, kind, current string) []string {
 	}
 	value := func(name, variable string) string {
 		text, _ := c.values[name].(string)
-		return orElse(text, c.env.Getenv(variable))
+		return call.OrElse(text, c.env.Getenv(variable))
 	}
-	flags := &Connection{Dir: value("dir", "WEIR_DIR"), Timeout: completeTimeout}
-	flags.TLSFlags = TLSFlags{TLSCA: value("tls-ca", "WEIR_TLS_CA"), TLSCert: value("tls-cert", "WEIR_TLS_CERT"), TLSKey: value("tls-key", "WEIR_TLS_KEY")}
+	flags := &call.Connection{Dir: value("dir", "WEIR_DIR"), Timeout: completeTimeout}
+	flags.TLSFlags = call.TLSFlags{TLSCA: value("tls-ca", "WEIR_TLS_CA"), TLSCert: value("tls-cert", "WEIR_TLS_CERT"), TLSKey: value("tls-key", "WEIR_TLS_KEY")}
 	flags.Servers, _ = c.values["servers"].([]string)
 	if servers := c.env.Getenv("WEIR_SERVERS"); flags.Servers == nil && servers != "" {
 		flags.Servers = strings.Split(servers, ",")
 	}
-	x := &call{Context: ctx, env: c.env, flags: flags}
+	x := &call.Call{Context: ctx, Env: c.env, Flags: flags}
 	var found []string
-	err := x.withClient(func(ctx context.Context, api *client.Client) (err error) {
+	err := x.WithClient(func(ctx context.Context, api *client.Client) (err error) {
 		switch group, _, qualified := strings.Cut(current, "/"); {
 		case kind == "shard":
 			found, err = shardNames(ctx, api, fmt.Sprint(c.values["group"]), "")
@@ -202,8 +203,8 @@ func (c completion) names(ctx context.Context, kind, current string) []string {
 		}
 		return err
 	})
-	if x.api != nil {
-		x.api.Close()
+	if x.API != nil {
+		x.API.Close()
 	}
 	if err != nil {
 		return nil
@@ -227,14 +228,14 @@ func namesOf(ctx context.Context, api *client.Client, kind string) (names []stri
 		}
 		return names, err
 	case "dispatcher":
-		all, _, err := collect(api.Dispatchers(ctx, &weirv1.ListDispatchersRequest{Read: read}), maxCompletions)
+		all, _, err := call.Collect(api.Dispatchers(ctx, &weirv1.ListDispatchersRequest{Read: read}), maxCompletions)
 		for _, d := range all {
-			names = append(names, number(d.GetId()))
+			names = append(names, call.Number(d.GetId()))
 		}
 		return names, err
 	case "operator":
 		running := &weirv1.ListOperatorsRequest{Read: read, State: weirv1.OperatorState_OPERATOR_STATE_RUNNING}
-		all, _, err := collect(api.Operators(ctx, running), maxCompletions)
+		all, _, err := call.Collect(api.Operators(ctx, running), maxCompletions)
 		for _, o := range all {
 			names = append(names, show.Token(o.GetId()))
 		}
@@ -253,7 +254,7 @@ func namesOf(ctx context.Context, api *client.Client, kind string) (names []stri
 // shardNames offers the first shards of a group. Bash inserts a candidate unquoted, so names that need quoting are left out.
 func shardNames(ctx context.Context, api *client.Client, group, prefix string) (names []string, err error) {
 	read := &weirv1.ReadOptions{Consistency: weirv1.Consistency_CONSISTENCY_STALE}
-	all, _, err := collect(api.Shards(ctx, &weirv1.ListShardsRequest{Read: read, Group: group}), maxCompletions)
+	all, _, err := call.Collect(api.Shards(ctx, &weirv1.ListShardsRequest{Read: read, Group: group}), maxCompletions)
 	for _, s := range all {
 		if shellword.Quote(s.GetName()) == s.GetName() {
 			names = append(names, prefix+s.GetName())

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
 	"github.com/weir-project/weir/fsm"
 )
 
@@ -22,7 +23,7 @@ func (h hesitant) Read(p []byte) (int, error) {
 
 func (r *rig) typed(line, answer string) result {
 	var stdout, stderr strings.Builder
-	env := Env{Stdin: hesitant{strings.NewReader(answer)}, Stdout: &stdout, Stderr: &stderr, Interactive: true, Connect: r.connect}
+	env := call.Env{Stdin: hesitant{strings.NewReader(answer)}, Stdout: &stdout, Stderr: &stderr, Interactive: true, Connect: r.connect}
 	code := Run(r.t.Context(), env, strings.Fields(line))
 	return result{code: code, stdout: stdout.String(), stderr: stderr.String()}
 }

@@ -5,11 +5,13 @@ import (
 	"os"
 	"strings"
 
+	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
+	"github.com/weir-project/weir/cmd/weir/internal/cli/cluster"
 	"github.com/weir-project/weir/shards/conformance"
 )
 
 type conformanceCmd struct {
-	offline
+	cluster.Offline
 
 	Command  []string `arg:"" help:"The worker and its arguments, after --."`
 	Features []string `placeholder:"FEATURE" help:"Also check these features: protocol, timing, servers, tls, fleet, exits, handlers, lag, settings, probes, warm-up, failsafe, router, or all."`
@@ -25,11 +27,11 @@ func (*conformanceCmd) Help() string {
 }
 
 // Run fails unless the worker passes every check.
-func (c *conformanceCmd) Run(x *call) (err error) {
-	x.flags = &Connection{Output: c.Output}
+func (c *conformanceCmd) Run(x *call.Call) (err error) {
+	x.Flags = &call.Connection{Output: c.Output}
 	config := conformance.Config{Command: c.Command, Env: os.Environ(), Features: c.Features, Only: c.Only, Parallel: c.Parallel}
 	if err := config.Validate(); err != nil {
-		return usage("%v", err)
+		return call.Usage("%v", err)
 	}
 	var results []conformance.Result
 	failed := 0
@@ -38,28 +40,28 @@ func (c *conformanceCmd) Run(x *call) (err error) {
 		if r.Problem != "" {
 			failed++
 		}
-		if !x.asJSON() {
+		if !x.AsJSON() {
 			err = errors.Join(err, printCheck(x, &r))
 		}
 	})
-	if x.asJSON() {
-		err = x.json(map[string]any{"checks": results})
+	if x.AsJSON() {
+		err = x.JSON(map[string]any{"checks": results})
 	} else {
-		err = errors.Join(err, x.printLine("%d of %d checks passed", len(results)-failed, len(results)))
+		err = errors.Join(err, x.PrintLine("%d of %d checks passed", len(results)-failed, len(results)))
 	}
 	if err == nil && failed > 0 {
-		return exited{1}
+		return call.Exited{Code: 1}
 	}
 	return err
 }
 
-func printCheck(x *call, r *conformance.Result) error {
+func printCheck(x *call.Call, r *conformance.Result) error {
 	if r.Problem == "" {
-		return x.printLine("ok    %-16s %s", r.Name, r.Rule)
+		return x.PrintLine("ok    %-16s %s", r.Name, r.Rule)
 	}
-	err := x.printLine("FAIL  %-16s %s\n      %s", r.Name, r.Rule, r.Problem)
+	err := x.PrintLine("FAIL  %-16s %s\n      %s", r.Name, r.Rule, r.Problem)
 	for line := range strings.Lines(r.Output) {
-		err = errors.Join(err, x.printLine("      | %s", strings.TrimRight(line, "\n")))
+		err = errors.Join(err, x.PrintLine("      | %s", strings.TrimRight(line, "\n")))
 	}
 	return err
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/cmd/weir/internal/bundle"
+	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/internal/base/identity"
 	"github.com/weir-project/weir/internal/base/version"
@@ -27,7 +28,7 @@ type debugGroup struct {
 }
 
 type debugBundle struct {
-	Connection
+	call.Connection
 
 	File    string   `arg:"" type:"path" help:"The .tar.gz file to write. It must not exist."`
 	Metrics []string `placeholder:"HOST:PORT" help:"Add the metrics, goroutines and heap profile of the server or agent with this --metrics address; repeatable."`
@@ -44,23 +45,23 @@ type bundleRow struct {
 }
 
 // Run writes the bundle. A part that cannot be collected is reported but is no error, since bundles are for broken clusters.
-func (c *debugBundle) Run(x *call) error {
+func (c *debugBundle) Run(x *call.Call) error {
 	for _, address := range c.Metrics {
 		if _, _, err := net.SplitHostPort(address); err != nil {
-			return usage("--metrics %q is invalid", address).Next("use HOST:PORT")
+			return call.Usage("--metrics %q is invalid", address).Next("use HOST:PORT")
 		}
 	}
-	if _, err := c.addresses(); err != nil {
+	if _, err := c.Addresses(); err != nil {
 		return err
 	}
 	f, err := os.OpenFile(c.File, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
-		return usage("cannot create %s: %v", c.File, errors.Unwrap(err)).Next("name a new file")
+		return call.Usage("cannot create %s: %v", c.File, errors.Unwrap(err)).Next("name a new file")
 	}
 	now := time.Now()
 	b := &collection{x: x, archive: bundle.New(f, now), row: bundleRow{File: c.File, Missing: []string{}}}
 	b.add("version.txt", fmt.Sprintf("weir %s\ncollected %s\n", version.String(), now.UTC().Format(time.RFC3339)), nil)
-	stop := x.whileWorking("collecting the bundle")
+	stop := x.WhileWorking("collecting the bundle")
 	b.addCluster()
 	err = errors.Join(b.addProcesses(c.Metrics), b.addSettings(c.Config))
 	b.addLogs(c.Log)
@@ -69,22 +70,22 @@ func (c *debugBundle) Run(x *call) error {
 	if err := errors.Join(err, x.Err(), b.archive.Close(), f.Close()); err != nil {
 		return errors.Join(err, os.Remove(c.File))
 	}
-	if x.asJSON() {
-		return x.json(b.row)
+	if x.AsJSON() {
+		return x.JSON(b.row)
 	}
 	if len(b.row.Missing) > 0 {
-		x.note("weir: could not collect %s; errors.txt in the archive has the causes", strings.Join(b.row.Missing, ", "))
+		x.Note("weir: could not collect %s; errors.txt in the archive has the causes", strings.Join(b.row.Missing, ", "))
 	}
 	if len(c.Log) > 0 {
-		x.note("weir: the log of a worker keeps the application's messages and output, in which Weir cannot recognize secrets")
+		x.Note("weir: the log of a worker keeps the application's messages and output, in which Weir cannot recognize secrets")
 	}
-	return x.printLine("Wrote %d files to %s. Passwords, keys and the cluster's copies of workers' messages are removed, but names of hosts and tables are not,\n"+
+	return x.PrintLine("Wrote %d files to %s. Passwords, keys and the cluster's copies of workers' messages are removed, but names of hosts and tables are not,\n"+
 		"and the errors of changefeeds may quote rows. Read the files before you share them.", b.row.Files, c.File)
 }
 
 // collection is a bundle in the making.
 type collection struct {
-	x        *call
+	x        *call.Call
 	archive  *bundle.Archive
 	row      bundleRow
 	failures strings.Builder
@@ -108,7 +109,7 @@ const maxBundledChangefeeds = 100
 
 // addCluster stores the JSON output of the commands that describe a cluster. Without a quorum it uses stale reads.
 func (b *collection) addCluster() {
-	stale := b.x.flags.Stale
+	stale := b.x.Flags.Stale
 	status, err := b.query(stale, "cluster", "status")
 	if status == "" && !stale {
 		fmt.Fprintf(&b.failures, "falling back to --stale: %v\n", err)
@@ -170,8 +171,8 @@ func (b *collection) addGroups(stale bool, status string) {
 
 // query runs a command of two words and its arguments against the same cluster, and returns its JSON output.
 func (b *collection) query(stale bool, command ...string) (string, error) {
-	c := b.x.flags
-	servers, err := c.addresses()
+	c := b.x.Flags
+	servers, err := c.Addresses()
 	if err != nil {
 		return "", err
 	}
@@ -180,7 +181,7 @@ func (b *collection) query(stale bool, command ...string) (string, error) {
 		"--tls-ca=" + c.TLSCA, "--tls-cert=" + c.TLSCert, "--tls-key=" + c.TLSKey,
 	}
 	var stdout, stderr strings.Builder
-	env := b.x.env
+	env := b.x.Env
 	env.Stdout, env.Stderr, env.Terminal = &stdout, &stderr, false
 	if code := Run(client.WithoutWorkerText(b.x), env, slices.Concat(flags, command)); code != 0 {
 		return stdout.String(), fmt.Errorf("exit code %d: %s", code, strings.TrimSpace(stderr.String()))
@@ -193,7 +194,7 @@ func (b *collection) addProcesses(addresses []string) error {
 	if len(addresses) == 0 {
 		return nil
 	}
-	store, err := identity.Open(b.x.flags.files(), nil)
+	store, err := identity.Open(b.x.Flags.Files(), nil)
 	if err != nil {
 		return err
 	}
@@ -217,7 +218,7 @@ func (b *collection) addProcesses(addresses []string) error {
 
 // fetch follows no redirects, so that the client certificate is shown only to the address that the user named.
 func (b *collection) fetch(transport http.RoundTripper, url string) (string, error) {
-	ctx, cancel := context.WithTimeout(b.x, b.x.flags.Timeout)
+	ctx, cancel := context.WithTimeout(b.x, b.x.Flags.Timeout)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
@@ -247,18 +248,18 @@ func (b *collection) addSettings(paths []string) error {
 			continue
 		}
 		for _, f := range command.Flags {
-			known[f.Name], known[variableOf(f)] = true, true
+			known[f.Name], known[call.VariableOf(f)] = true, true
 		}
 	}
 	var environment strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(known)) {
-		if value := b.x.env.Getenv(name); value != "" && strings.HasPrefix(name, "WEIR_") {
+		if value := b.x.Env.Getenv(name); value != "" && strings.HasPrefix(name, "WEIR_") {
 			fmt.Fprintf(&environment, "%s=%q\n", name, value)
 		}
 	}
 	b.add("environment.txt", environment.String(), nil)
 	for i, path := range paths {
-		text, err := bundle.Settings(expandHome(path), func(name string) bool { return known[name] })
+		text, err := bundle.Settings(call.ExpandHome(path), func(name string) bool { return known[name] })
 		b.add(fmt.Sprintf("config/%d-%s", i+1, filepath.Base(path)), text, err)
 	}
 	return nil
@@ -267,11 +268,11 @@ func (b *collection) addSettings(paths []string) error {
 func (b *collection) addLogs(paths []string) {
 	for i, path := range paths {
 		if path == "-" {
-			text, err := bundle.Tail(b.x.env.Stdin)
+			text, err := bundle.Tail(b.x.Env.Stdin)
 			b.add(fmt.Sprintf("logs/%d-stdin.log", i+1), text, err)
 			continue
 		}
-		text, err := tailOfFile(expandHome(path))
+		text, err := tailOfFile(call.ExpandHome(path))
 		b.add(fmt.Sprintf("logs/%d-%s", i+1, filepath.Base(path)), text, err)
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
 	"github.com/weir-project/weir/fsm"
 )
 
@@ -38,7 +39,7 @@ func TestBundleHoldsNoSecrets(t *testing.T) {
 	}
 	variables := map[string]string{"PGPASSWORD": "hunter2", "WEIR_NODE": "n1", "WEIR_JOIN": "postgres://u:hunter2@db/app", "WEIR_X": "hunter2"}
 	var output bytes.Buffer
-	code := Run(t.Context(), Env{
+	code := Run(t.Context(), call.Env{
 		Stdin: strings.NewReader("[INFO] agent: running\n[WARN] failed: uri=postgres://u:hunter2@db/app\n"), Stdout: &output, Stderr: &output,
 		Getenv:  func(name string) string { return variables[name] },
 		Connect: r.connect,

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/api/client"
+	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
 )
 
 func readBundle(t *testing.T, path string) map[string]string {
@@ -37,7 +38,7 @@ func readBundle(t *testing.T, path string) map[string]string {
 func TestBundleIsWrittenWithoutACluster(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "b.tar.gz")
 	var output bytes.Buffer
-	code := Run(t.Context(), Env{
+	code := Run(t.Context(), call.Env{
 		Stdout: &output, Stderr: &output, Connect: func(client.Config) (*client.Client, error) { return nil, errors.New("no route") },
 	}, []string{"debug", "bundle", file})
 	require.Equal(t, ExitOK, code, output.String())

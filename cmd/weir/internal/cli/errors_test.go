@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/api/client"
+	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
 	"github.com/weir-project/weir/fsm"
 	_ "github.com/weir-project/weir/internal/testing/oneprocessor"
 	"github.com/weir-project/weir/raftnode"
@@ -176,7 +177,7 @@ func TestExitCodes(t *testing.T) {
 			f = shop()
 			f.err = c.err
 			r = run(t, f, "changefeed", "pause", "shop", "--request-id", "r1", "-o", "json")
-			var doc struct{ Error errorRow }
+			var doc struct{ Error call.ErrorRow }
 			require.NoError(t, json.Unmarshal([]byte(r.stderr), &doc), r.stderr)
 			require.Equal(t, c.class, doc.Error.Class)
 			require.Equal(t, c.code, doc.Error.Code)

@@ -22,6 +22,7 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/cmd/weir/internal/cli/cluster"
 	"github.com/weir-project/weir/fsm"
 	requests "github.com/weir-project/weir/internal/rpc/commands"
 )
@@ -210,7 +211,7 @@ func (f *fakeServer) read(req proto.Message) (proto.Message, error) {
 		}
 		return &weirv1.GetNodeResponse{Node: row}, err
 	case *weirv1.WaitOperatorRequest:
-		w := f.waits[min(int(time.Since(f.connected)/waitPoll), len(f.waits)-1)]
+		w := f.waits[min(int(time.Since(f.connected)/cluster.WaitPoll), len(f.waits)-1)]
 		return &weirv1.WaitOperatorResponse{Operator: w.operator, Ended: w.operator.GetEnded() != 0}, w.err
 	case *weirv1.GetHistoryRequest:
 		return f.history, nil

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
 	"github.com/weir-project/weir/cmd/weir/internal/dev"
 	"github.com/weir-project/weir/cmd/weir/internal/serve"
 	"github.com/weir-project/weir/fsm"
@@ -224,7 +225,7 @@ func runIn(ctx context.Context, f *fakeServer, args ...string) result {
 	var stdout, stderr bytes.Buffer
 	connect, stop := f.start()
 	defer stop()
-	r.code = Run(ctx, Env{
+	r.code = Run(ctx, call.Env{
 		Stdin: strings.NewReader(manyLines), Stdout: &stdout, Stderr: &stderr, User: "ann", Getenv: func(string) string { return "" },
 		Connect: connect,
 		Server: func(_ context.Context, c serve.ServerConfig) error {

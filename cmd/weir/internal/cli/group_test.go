@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -13,6 +12,8 @@ import (
 
 	"github.com/weir-project/weir/api/server"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
+	"github.com/weir-project/weir/cmd/weir/internal/cli/group"
 	"github.com/weir-project/weir/fsm"
 )
 
@@ -157,7 +158,7 @@ func TestAnInterruptedListOfShardsIsCompletedByItsRequestID(t *testing.T) {
 		require.Contains(t, r.must("group add g --file "+file).stdout, "2500 shards added")
 
 		r.script.intercept.Store(new(func(command fsm.Command) error {
-			if c, ok := command.(*fsm.ChangeShards); ok && len(c.Remove) < shardsPerRequest {
+			if c, ok := command.(*fsm.ChangeShards); ok && len(c.Remove) < group.ShardsPerRequest {
 				return &server.Error{Kind: server.PermissionDenied}
 			}
 			return nil
@@ -170,18 +171,6 @@ func TestAnInterruptedListOfShardsIsCompletedByItsRequestID(t *testing.T) {
 	})
 }
 
-func TestShardNamesAreReadAsEditorsSaveThem(t *testing.T) {
-	for _, text := range []string{"a\né", "\ufeffa\r\né\r\n", "a\ré\r", "\n a\t\n\né \n", "\xff\xfea\x00\r\x00\n\x00\xe9\x00"} {
-		names, err := parseShardNames([]byte(text))
-		require.NoError(t, err)
-		require.Equal(t, []string{"a", "é"}, names, "%q", text)
-	}
-	for _, text := range []string{"a\n\xe9", "\ufeffa\n\xe9", "a\r\nb\tc"} {
-		_, err := parseShardNames([]byte(text))
-		require.ErrorContains(t, err, "line 2", "%q", text)
-	}
-}
-
 func TestGroupsAndShardsAreCompleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newClusterRig(t).withGroup()
@@ -190,17 +179,11 @@ func TestGroupsAndShardsAreCompleted(t *testing.T) {
 			"group get ": "g\n", "group drop g x a": "acme\n", "operator move g/a": "g/acme\n", "node drain g": "g/w1\ng/w2\n",
 		} {
 			var out strings.Builder
-			env := Env{Stdout: &out, Connect: r.connect}
+			env := call.Env{Stdout: &out, Connect: r.connect}
 			require.Zero(t, Run(t.Context(), env, strings.Split(completeWord+" "+line, " ")))
 			require.Equal(t, want, out.String(), line)
 		}
 	})
-}
-
-func TestADispatcherIDKeepsItsFingerprint(t *testing.T) {
-	text, err := json.Marshal(dispatcherRef{id: 7})
-	require.NoError(t, err)
-	require.Equal(t, "7", string(text))
 }
 
 func TestCustomSchemesNeedALiveNode(t *testing.T) {

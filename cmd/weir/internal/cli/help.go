@@ -9,6 +9,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/weir-project/weir/api/client"
+	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
 )
 
 type helpCmd struct {
@@ -16,9 +17,9 @@ type helpCmd struct {
 }
 
 // Run prints the same text as --help.
-func (c *helpCmd) Run(x *call) error {
-	x.args = append(canonicalArgs(c.Command), "--help")
-	return x.run()
+func (c *helpCmd) Run(x *call.Call) error {
+	x.Args = append(canonicalArgs(c.Command), "--help")
+	return execute(x)
 }
 
 // printHelp lists a command's own flags before those that many commands share.
@@ -39,7 +40,7 @@ func parseError(err error) error {
 	}
 	e, ok := errors.AsType[*kong.ParseError](err)
 	if !ok || e.Context == nil {
-		return usage("%v", err).Next("see: weir --help")
+		return call.Usage("%v", err).Next("see: weir --help")
 	}
 	node, problem := cmp.Or(e.Context.Selected(), e.Context.Model.Node), err.Error()
 	if len(node.Children) > 0 {
@@ -48,7 +49,7 @@ func parseError(err error) error {
 	if missing, found := strings.CutPrefix(problem, "expected "); found {
 		problem = "the command is incomplete: it needs " + missing
 	}
-	return usage("%s", problem).Next("see: %s --help", node.FullPath())
+	return call.Usage("%s", problem).Next("see: %s --help", node.FullPath())
 }
 
 // isCommon reports whether many commands share f, which is one of a command's flags.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	testprocess "github.com/weir-project/weir/internal/testing/process"
@@ -53,7 +54,7 @@ func TestLogOfAStoppedServer(t *testing.T) {
 	require.Contains(t, r.stdout, "begin-generation generation=29")
 	require.Contains(t, r.stdout, `register-node node=n1 address="a b" lease_ms=2000 clock_class=1 protocol=1  by ann  request r1`)
 	require.Contains(t, r.stdout, "configuration")
-	last := number(index)
+	last := call.Number(index)
 	r = run(t, shop(), "log", "show", "--data-dir", dir, "--from", last, "--to", last, "-o", "json")
 	require.Equal(t, ExitOK, r.code, r.stderr)
 	require.Contains(t, r.stdout, `"request_id": "r1"`)
@@ -63,7 +64,7 @@ func TestLogOfAStoppedServer(t *testing.T) {
 	require.Equal(t, ExitOK, r.code, r.stderr)
 	require.Contains(t, r.stdout, "entry "+last)
 	require.Regexp(t, `nodes +1, of which 1 are live`, r.stdout)
-	r = run(t, shop(), "log", "replay", "--data-dir", dir, "--to", number(index-1))
+	r = run(t, shop(), "log", "replay", "--data-dir", dir, "--to", call.Number(index-1))
 	require.Regexp(t, `nodes +0, of which 0 are live`, r.stdout)
 	r = run(t, shop(), "log", "replay", "--data-dir", dir, "--to", "99999")
 	require.Equal(t, ExitRejected, r.code)

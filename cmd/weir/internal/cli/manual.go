@@ -9,6 +9,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
 	"github.com/weir-project/weir/internal/base/version"
 )
 
@@ -18,7 +19,7 @@ type manualCmd struct {
 }
 
 // Run writes weir.1, and a page for each top-level command that includes its subcommands.
-func (c *manualCmd) Run(x *call) error {
+func (c *manualCmd) Run(x *call.Call) error {
 	parser, err := newParser(x, nil)
 	if err != nil {
 		return fmt.Errorf("commands: %w", err)

@@ -8,6 +8,8 @@ import (
 
 	"github.com/alecthomas/kong"
 	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
 )
 
 func writeManual(t *testing.T) (dir string) {
@@ -25,7 +27,7 @@ func TestManualHasEveryCommandAndFlag(t *testing.T) {
 		require.NoError(t, err)
 		return strings.ReplaceAll(string(text), `\-`, "-")
 	}
-	parser, err := newParser(&call{}, nil)
+	parser, err := newParser(&call.Call{}, nil)
 	require.NoError(t, err)
 	for _, command := range visibleChildren(parser.Model.Node) {
 		require.Contains(t, page("weir"), "weir-"+command.Name+" (1)")

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/cmd/weir/internal/cli/cluster"
 )
 
 // Every mutating command supports --dry-run, which changes nothing.
@@ -95,9 +96,9 @@ func TestBatches(t *testing.T) {
 		"{\"op\":\"add\",\"node\":\"x\"}": "unknown field",
 		"op keys\nsplit zz":               "in hexadecimal",
 	} {
-		ops, err := readOperatorLines([]byte(text))
+		ops, err := cluster.ReadOperatorLines([]byte(text))
 		if err == nil {
-			_, err = ops[0].spec()
+			_, err = ops[0].Spec()
 		}
 		require.ErrorContains(t, err, message, text)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
 	"github.com/weir-project/weir/internal/base/identity"
 	"github.com/weir-project/weir/internal/base/identity/identitytest"
 )
@@ -38,17 +39,17 @@ func TestThePackagesCertificateIsPresentedOnlyToALocalServerWithTLS(t *testing.T
 	dev := listenWith(t, identity.Plaintext)
 
 	for name, c := range map[string]struct {
-		flags Connection
+		flags call.Connection
 		dir   string
 		want  identity.Files
 	}{
-		"the package's server": {Connection{Servers: []string{packaged}}, dir, packagedAdministrator(dir)},
-		"weir dev":             {Connection{Servers: []string{dev}}, dir, identity.Files{}},
-		"another machine":      {Connection{Servers: []string{packaged, "192.0.2.1:7401"}}, dir, identity.Files{}},
-		"no package":           {Connection{Servers: []string{packaged}}, t.TempDir(), identity.Files{}},
-		"another certificate":  {Connection{Servers: []string{packaged}, TLSFlags: TLSFlags{TLSCert: "own"}}, dir, identity.Files{Cert: "own"}},
+		"the package's server": {call.Connection{Servers: []string{packaged}}, dir, call.PackagedAdministrator(dir)},
+		"weir dev":             {call.Connection{Servers: []string{dev}}, dir, identity.Files{}},
+		"another machine":      {call.Connection{Servers: []string{packaged, "192.0.2.1:7401"}}, dir, identity.Files{}},
+		"no package":           {call.Connection{Servers: []string{packaged}}, t.TempDir(), identity.Files{}},
+		"another certificate":  {call.Connection{Servers: []string{packaged}, TLSFlags: call.TLSFlags{TLSCert: "own"}}, dir, identity.Files{Cert: "own"}},
 	} {
-		c.flags.usePackagedCertificate(t.Context(), c.dir)
-		require.Equal(t, c.want, c.flags.files(), name)
+		c.flags.UsePackagedCertificate(t.Context(), c.dir)
+		require.Equal(t, c.want, c.flags.Files(), name)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/alecthomas/kong"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
 	"github.com/weir-project/weir/internal/testing/doctest"
 )
 
@@ -16,7 +17,7 @@ const referenceDir = "../../../../docs/reference/"
 
 func grammar(t *testing.T) *kong.Node {
 	t.Helper()
-	parser, err := newParser(&call{}, nil)
+	parser, err := newParser(&call.Call{}, nil)
 	require.NoError(t, err)
 	return parser.Model.Node
 }
@@ -127,7 +128,7 @@ func settingRows(t *testing.T, command string) (rows []string) {
 		flags = slices.Concat(flags, node.DefaultCmd.Flags)
 	}
 	for _, f := range flags {
-		if configurable(f) {
+		if call.Configurable(f) {
 			rows = append(rows, doctest.Row("`"+f.String()+"`", doctest.Prose(f.Help)))
 		}
 	}

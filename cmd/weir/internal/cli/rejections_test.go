@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/cmd/weir/internal/cli/group"
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
@@ -189,9 +190,9 @@ func TestRunWithoutACountIsNotReportedAsRejected(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
-		require.NoError(t, new(runCmd).work(ctx, config, idle))
+		require.NoError(t, new(group.RunCmd).Work(ctx, config, idle))
 		require.NotContains(t, c.metrics(), "SHARD_COUNT_MISMATCH")
-		require.Error(t, (&runCmd{Shards: 1}).work(t.Context(), config, idle))
+		require.Error(t, (&group.RunCmd{Shards: 1}).Work(t.Context(), config, idle))
 		require.Contains(t, c.metrics(), "SHARD_COUNT_MISMATCH")
 	})
 }

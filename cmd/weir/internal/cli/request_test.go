@@ -13,6 +13,7 @@ import (
 	"github.com/alecthomas/kong"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
 	"github.com/weir-project/weir/fsm"
 )
 
@@ -49,7 +50,7 @@ func repeatEveryMutation(t *testing.T) {
 		before := r.contents()
 		for _, a := range history {
 			got := r.run(a.line + a.id)
-			got.stderr = strings.TrimPrefix(got.stderr, replayNote+"\n")
+			got.stderr = strings.TrimPrefix(got.stderr, call.ReplayNote+"\n")
 			require.Equal(t, a.first, got, a.line)
 		}
 		require.Equal(t, before, r.contents())
@@ -120,7 +121,7 @@ func repeatEveryMutation(t *testing.T) {
 	do(ExitOK, "cluster upgrade")
 	do(ExitUsage, "table copy shop --table accounts")
 	do(ExitRejected, "changefeed migrate missing")
-	trigger := number(uint64(r.view().Meta().LastDispatcher))
+	trigger := call.Number(uint64(r.view().Meta().LastDispatcher))
 	do(ExitOK, "node set n1 --label zone=a")
 	do(ExitOK, "changefeed update shop --require zone=a")
 	do(ExitOK, "changefeed update shop --spread-by rack")
@@ -142,7 +143,7 @@ func repeatEveryMutation(t *testing.T) {
 	}
 	repeatAll()
 
-	parser, err := newParser(&call{}, nil)
+	parser, err := newParser(&call.Call{}, nil)
 	require.NoError(t, err)
 	for _, command := range parser.Model.Leaves(false) {
 		if slices.ContainsFunc(command.Flags, func(f *kong.Flag) bool { return f.Name == "request-id" }) {
@@ -167,7 +168,7 @@ func TestGeneratedIDReplays(t *testing.T) {
 	onEachRig(t, func(t *testing.T, r *rig) {
 		log := logFile(t)
 		line := createLine(t, "wal2json:"+log) + " --table accounts,split=2"
-		var first, again Done
+		var first, again call.Done
 		before := r.view().Meta().LastRequest
 		require.NoError(t, json.Unmarshal([]byte(r.must(line+" -o json").stdout), &first))
 		require.Equal(t, before+1, r.view().Meta().LastRequest)
@@ -219,7 +220,7 @@ func TestConcurrentAttemptsWithDifferentContent(t *testing.T) {
 			t.Chdir(filepath.Dir(logFile(t)))
 			r.must(line)
 		})
-		require.Contains(t, r.must(line).stderr, replayNote)
+		require.Contains(t, r.must(line).stderr, call.ReplayNote)
 	})
 }
 

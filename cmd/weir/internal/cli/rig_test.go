@@ -13,12 +13,12 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
-	"google.golang.org/grpc/test/bufconn"
-
 	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/server"
+	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
 	"github.com/weir-project/weir/dispatcher/coordinator"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
@@ -161,7 +161,7 @@ func (r *rig) contents() []any {
 
 func (r *rig) run(line string) result {
 	var stdout, stderr bytes.Buffer
-	code := Run(r.t.Context(), Env{
+	code := Run(r.t.Context(), call.Env{
 		Stdin: strings.NewReader("op dispatcher to\nadd 2 n1\nadd 3 n1\n"), Stdout: &stdout, Stderr: &stderr,
 		Connect: func(config client.Config) (*client.Client, error) {
 			config.Try = config.Call // no retry while a test holds the request

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/api/client"
+	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
 	"github.com/weir-project/weir/cmd/weir/internal/terminal"
 	"github.com/weir-project/weir/fsm/scenario"
 )
@@ -21,26 +22,26 @@ type scenarioRun struct {
 }
 
 // Run runs every script. The first error determines the exit code.
-func (c *scenarioRun) Run(x *call) error {
+func (c *scenarioRun) Run(x *call.Call) error {
 	var mismatched []string
 	var first error
 	for _, name := range c.Files {
 		result, err := c.one(x, name)
 		if !c.Quiet && result.Script != "" {
-			if err := x.printLine("%s", terminal.Lines(strings.TrimRight(result.Script, "\n"))); err != nil {
+			if err := x.PrintLine("%s", terminal.Lines(strings.TrimRight(result.Script, "\n"))); err != nil {
 				return err
 			}
 		}
 		for _, m := range result.Mismatches {
-			x.note("%s", terminal.Lines(strings.TrimRight(m.String(), "\n")))
+			x.Note("%s", terminal.Lines(strings.TrimRight(m.String(), "\n")))
 		}
 		switch {
 		case err != nil && first == nil:
 			first = err
 		case err != nil:
-			x.note("weir: %v", err)
+			x.Note("weir: %v", err)
 		case len(result.Mismatches) > 0:
-			mismatched = append(mismatched, fmt.Sprintf("%s: %s", name, count(len(result.Mismatches), "block")))
+			mismatched = append(mismatched, fmt.Sprintf("%s: %s", name, call.Count(len(result.Mismatches), "block")))
 		}
 	}
 	if first != nil {
@@ -52,22 +53,22 @@ func (c *scenarioRun) Run(x *call) error {
 	return nil
 }
 
-func (c *scenarioRun) one(x *call, name string) (scenario.Result, error) {
-	in := x.env.Stdin
+func (c *scenarioRun) one(x *call.Call, name string) (scenario.Result, error) {
+	in := x.Env.Stdin
 	if name != "-" {
 		f, err := os.Open(name)
 		if errors.Is(err, os.ErrNotExist) {
-			return scenario.Result{}, usage("script %s does not exist", name).Next("check the path")
+			return scenario.Result{}, call.Usage("script %s does not exist", name).Next("check the path")
 		}
 		if err != nil {
-			return scenario.Result{}, usage("script %s cannot be read", name).Because("%v", err)
+			return scenario.Result{}, call.Usage("script %s cannot be read", name).Because("%v", err)
 		}
 		defer func() { _ = f.Close() }() // read-only
 		in = f
 	}
 	result, err := scenario.Run(in, name, scenario.Options{})
 	if err != nil {
-		return result, failed("%v", err)
+		return result, call.Failed("%v", err)
 	}
 	return result, nil
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
 	"github.com/weir-project/weir/cmd/weir/internal/serve"
 	"github.com/weir-project/weir/dispatcher/agent/allowlist"
 	"github.com/weir-project/weir/internal/base/identity"
@@ -29,7 +30,7 @@ func writeConfig(t *testing.T, text string) string {
 func runConfigured(t *testing.T, variables map[string]string, line string, beforeChild ...func()) (r result) {
 	t.Helper()
 	var stdout, stderr bytes.Buffer
-	env := Env{
+	env := call.Env{
 		Stdout: &stdout, Stderr: &stderr, Getenv: func(name string) string { return variables[name] },
 		Server: func(_ context.Context, c serve.ServerConfig) error {
 			r.server = &c
@@ -168,8 +169,8 @@ func TestPackagedConfigurationFitsTogether(t *testing.T) {
 	agent := runConfigured(t, nil, "agent --config ../../../../deploy/config/agent.yaml")
 	require.Equal(t, ExitOK, agent.code, agent.stderr)
 	require.Equal(t, []string{server.server.GRPCAddress}, agent.agent.Servers)
-	require.Equal(t, identity.Identity{Name: server.server.ID, Role: identity.Server}.FilesIn(PackagedCertificates), server.server.TLS)
-	require.Equal(t, identity.Identity{Name: agent.agent.Node, Role: identity.Agent}.FilesIn(PackagedCertificates), agent.agent.TLS)
+	require.Equal(t, identity.Identity{Name: server.server.ID, Role: identity.Server}.FilesIn(call.PackagedCertificates), server.server.TLS)
+	require.Equal(t, identity.Identity{Name: agent.agent.Node, Role: identity.Agent}.FilesIn(call.PackagedCertificates), agent.agent.TLS)
 }
 
 func TestAServerWithoutCertificatesNeedsPlaintext(t *testing.T) {

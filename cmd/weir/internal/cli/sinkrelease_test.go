@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/cmd/weir/internal/cli/changefeed"
 	"github.com/weir-project/weir/fence/sqltoken"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/jepsen/database"
@@ -28,7 +29,7 @@ func TestSinkReleaseFreesOnlyAbandonedClaims(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			uri := create(t)
-			require.NoError(t, withFence(uri, func(fence sqltoken.Config) error {
+			require.NoError(t, changefeed.WithFence(uri, func(fence sqltoken.Config) error {
 				testRelease(t, uri, fence)
 				return nil
 			}))

@@ -28,6 +28,7 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/identity"
 	"github.com/weir-project/weir/internal/testing/cluster"
@@ -394,7 +395,7 @@ func TestAnEmptyGroupYieldsNoUnlimitedCertificate(t *testing.T) {
 	dir := t.TempDir()
 	run := func(args ...string) int {
 		var out strings.Builder
-		return Run(t.Context(), Env{Stdout: &out, Stderr: &out}, args)
+		return Run(t.Context(), call.Env{Stdout: &out, Stderr: &out}, args)
 	}
 	require.Zero(t, run("tls", "ca", "--out", dir))
 	for _, flags := range [][]string{{"--group", ""}, {"--group="}, {"--group", ","}, {"--group", "a.b"}} {

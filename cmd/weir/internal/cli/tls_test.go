@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/api/client"
+	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
 	"github.com/weir-project/weir/cmd/weir/internal/serve"
 	"github.com/weir-project/weir/internal/base/identity"
 )
@@ -49,7 +50,7 @@ func TestTLSCommands(t *testing.T) {
 		},
 	} {
 		var out strings.Builder
-		code := Run(t.Context(), Env{Stdout: &out, Stderr: &out, Server: serve.Server, Connect: client.New}, strings.Fields(step.line))
+		code := Run(t.Context(), call.Env{Stdout: &out, Stderr: &out, Server: serve.Server, Connect: client.New}, strings.Fields(step.line))
 		require.Contains(t, out.String(), step.want, step.line)
 		require.Equal(t, step.code, code, step.line)
 	}
@@ -58,7 +59,7 @@ func TestTLSCommands(t *testing.T) {
 func runTLS(t *testing.T, line string, code int) string {
 	t.Helper()
 	var out strings.Builder
-	require.Equal(t, code, Run(t.Context(), Env{Stdout: &out, Stderr: &out}, strings.Fields("tls "+line)), "%s: %s", line, &out)
+	require.Equal(t, code, Run(t.Context(), call.Env{Stdout: &out, Stderr: &out}, strings.Fields("tls "+line)), "%s: %s", line, &out)
 	return out.String()
 }
 

@@ -5,13 +5,14 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
 	"github.com/weir-project/weir/internal/base/version"
 )
 
 type versionFlag bool
 
 // BeforeReset runs before kong requires a command, as its --help does.
-func (versionFlag) BeforeReset(x *call, parser *kong.Kong) error {
+func (versionFlag) BeforeReset(x *call.Call, parser *kong.Kong) error {
 	if err := (&versionCmd{}).Run(x); err != nil {
 		return err
 	}
@@ -22,10 +23,10 @@ func (versionFlag) BeforeReset(x *call, parser *kong.Kong) error {
 type versionCmd struct{}
 
 // Run prints the version, the commit if it is known, and the Go version.
-func (c *versionCmd) Run(x *call) error {
+func (c *versionCmd) Run(x *call.Call) error {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
-		return failed("this binary was built without version information")
+		return call.Failed("this binary was built without version information")
 	}
 	revision, changed := "", ""
 	for _, s := range info.Settings {
@@ -39,5 +40,5 @@ func (c *versionCmd) Run(x *call) error {
 	if revision != "" {
 		revision = " " + revision[:min(12, len(revision))] + changed
 	}
-	return x.printLine("weir %s%s %s", version.String(), revision, info.GoVersion)
+	return x.PrintLine("weir %s%s %s", version.String(), revision, info.GoVersion)
 }

@@ -1,0 +1,2 @@
+// Package group has the commands for shard groups: weir group, weir run and weir sql.
+package group

@@ -1,0 +1,247 @@
+package group
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"google.golang.org/grpc"
+
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
+	"github.com/weir-project/weir/cmd/weir/internal/cli/cluster"
+	"github.com/weir-project/weir/fsm"
+)
+
+// Commands has the subcommands of weir group.
+type Commands struct {
+	call.Connection
+
+	Create  groupCreate  `cmd:"" help:"Create a group with a number of shards, or with named shards."`
+	List    groupList    `cmd:"" help:"List the groups."`
+	Get     groupGet     `cmd:"" help:"Show a group's health and workers."`
+	Shards  groupShards  `cmd:"" help:"List a group's shards with their owners and fencing tokens."`
+	Owner   groupOwner   `cmd:"" help:"Show the worker that owns a key or a shard, and its address."`
+	Explain groupExplain `cmd:"" help:"Say what a shard is doing, and why it is on its worker or has none."`
+	History groupHistory `cmd:"" help:"List a shard's owners, or a group's events, with their times."`
+	Move    groupMove    `cmd:"" help:"Move a shard to another worker."`
+	Drain   groupDrain   `cmd:"" help:"Move all shards off a worker, and give it no new ones."`
+	Pin     groupPin     `cmd:"" help:"Run a shard only on the given worker."`
+	Unpin   groupUnpin   `cmd:"" help:"Let the scheduler choose a shard's worker again."`
+	Resize  groupResize  `cmd:"" help:"Change a running group's number of shards, or let that follow its load."`
+	Split   groupSplit   `cmd:"" help:"Replace a shard by its two halves."`
+	Merge   groupMerge   `cmd:"" help:"Merge a shard with its other half."`
+	Add     groupAdd     `cmd:"" help:"Add named shards. Shards that exist are left as they are."`
+	Drop    groupDrop    `cmd:"" help:"Stop and remove named shards."`
+	Update  groupUpdate  `cmd:"" help:"Change a group's placement rules, its limit of shards per worker, or its protection."`
+	Park    groupPark    `cmd:"" help:"Stop some shards until they are resumed."`
+	Pause   groupPause   `cmd:"" help:"Stop every shard of a group."`
+	Resume  groupResume  `cmd:"" help:"Resume a paused group, or shards that are parked or isolated."`
+	Remove  groupRemove  `cmd:"" help:"Remove a group and its shards."`
+}
+
+// SettingFlags holds the settings of a group besides its placement rules.
+type SettingFlags struct {
+	MaxShardsPerWorker *uint32 `placeholder:"N" help:"Give no worker more shards than this, even if some then have no owner. 0, the default, means no limit."`
+	Protect            *bool   `negatable:"" help:"Reject every removal of the group, until an update with --no-protect."`
+}
+
+// settings returns the flags that were given.
+func (f *SettingFlags) settings() *weirv1.UpdateGroupRequest {
+	given := &weirv1.UpdateGroupRequest{}
+	if f.MaxShardsPerWorker != nil {
+		given.MaxShardsPerWorker = *f.MaxShardsPerWorker
+		given.UpdateFields = append(given.UpdateFields, "max_shards_per_worker")
+	}
+	if f.Protect != nil {
+		given.Protected = *f.Protect
+		given.UpdateFields = append(given.UpdateFields, "protected")
+	}
+	return given
+}
+
+type groupCreate struct {
+	call.Mutation
+
+	Name   string `arg:"" help:"Name of the new group: lowercase letters, digits, hyphens and underscores."`
+	Shards uint32 `xor:"kind" placeholder:"N" help:"Create the shards 0 to N-1, at most 10000."`
+	Named  bool   `xor:"kind" help:"Create a group whose shards you add and drop by name."`
+
+	cluster.PlacementFlags
+	SettingFlags
+}
+
+// Run creates a group.
+func (c *groupCreate) Run(x *call.Call) error {
+	if err := fsm.CheckGroupName(c.Name); err != nil {
+		return call.Usage("group %q: %v", c.Name, err)
+	}
+	if c.Shards > fsm.MaxShardsPerCommand {
+		return call.Usage("--shards is %d, but a group can be created with at most %d shards", c.Shards, fsm.MaxShardsPerCommand).
+			Next("choose fewer")
+	}
+	if !c.Named && c.Shards == 0 {
+		return call.Usage("the group needs one kind of shards").
+			Next("pass either --shards with a number from 1 to %d, or --named", fsm.MaxShardsPerCommand)
+	}
+	rules, _, err := c.Rules()
+	if err != nil {
+		return err
+	}
+	header, err := x.Header(c.Mutation)
+	if err != nil {
+		return err
+	}
+	settings := c.settings()
+	req := &weirv1.CreateGroupRequest{
+		Header: header, Name: c.Name, Count: c.Shards, Placement: rules,
+		MaxShardsPerWorker: settings.GetMaxShardsPerWorker(), Protected: settings.GetProtected(),
+	}
+	return x.Mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+		r, err := weirv1.NewGroupsClient(conn).CreateGroup(ctx, req)
+		if err != nil {
+			return err
+		}
+		if c.Named {
+			return x.PrintDone(r.GetHeader(), call.Done{Group: c.Name}, "group %s is created; add shards with: weir group add %s SHARD...", c.Name, c.Name)
+		}
+		return x.PrintDone(r.GetHeader(), call.Done{Group: c.Name}, "group %s is created with %s; start a worker, for example: weir run %s -- COMMAND",
+			c.Name, call.Count(int(c.Shards), "shard"), c.Name)
+	})
+}
+
+type groupUpdate struct {
+	call.Mutation
+
+	Group string `arg:"" help:"Name of the group."`
+
+	cluster.PlacementFlags
+	SettingFlags
+}
+
+// Run changes a group's settings.
+func (c *groupUpdate) Run(x *call.Call) error {
+	req := c.settings()
+	if !c.Given() && len(req.GetUpdateFields()) == 0 {
+		return call.Usage("nothing to update").Next("use --require, --spread-by, --max-shards-per-worker, --protect or --no-protect")
+	}
+	rules, fields, err := c.Rules()
+	if err != nil {
+		return err
+	}
+	header, err := x.Header(c.Mutation)
+	if err != nil {
+		return err
+	}
+	req.Header, req.Name, req.Placement = header, c.Group, rules
+	req.UpdateFields = slices.Concat(fields, req.GetUpdateFields())
+	return x.Mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+		r, err := weirv1.NewGroupsClient(conn).UpdateGroup(ctx, req)
+		if err != nil {
+			return err
+		}
+		if !c.Given() && c.MaxShardsPerWorker == nil {
+			return x.PrintDone(r.GetHeader(), call.Done{Group: c.Group}, "group %s is %sprotected from removal", c.Group, call.DescribeIf(!*c.Protect, "not "))
+		}
+		return x.PrintDone(r.GetHeader(), call.Done{Group: c.Group, Warnings: cluster.WarnUnmatched(x, ctx, c.Group, rules)},
+			"the placement rules of group %s are updated; the scheduler moves its shards where necessary", c.Group)
+	})
+}
+
+type groupPause struct {
+	call.Mutation
+
+	Group string `arg:"" help:"Name of the group."`
+}
+
+// Run pauses a group.
+func (c *groupPause) Run(x *call.Call) error {
+	header, err := x.Header(c.Mutation)
+	if err != nil {
+		return err
+	}
+	req := &weirv1.PauseGroupRequest{Header: header, Name: c.Group}
+	return x.Mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+		r, err := weirv1.NewGroupsClient(conn).PauseGroup(ctx, req)
+		if err != nil {
+			return err
+		}
+		return x.PrintDone(r.GetHeader(), call.Done{Group: c.Group, Warnings: x.Warn(x.Stragglers(c.Group))},
+			"group %s is paused, and its shards are stopping; resume it with: weir group resume %s", c.Group, c.Group)
+	})
+}
+
+type groupResume struct {
+	call.Mutation
+
+	Group string   `arg:"" help:"Name of the group."`
+	Shard []string `arg:"" optional:"" sep:"none" help:"Resume only these shards. Default: the group and all its shards."`
+}
+
+// Run resumes a group or some of its shards.
+func (c *groupResume) Run(x *call.Call) error {
+	header, err := x.Header(c.Mutation)
+	if err != nil {
+		return err
+	}
+	req := &weirv1.ResumeGroupRequest{Header: header, Name: c.Group, Shards: c.Shard}
+	return x.Mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+		r, err := weirv1.NewGroupsClient(conn).ResumeGroup(ctx, req)
+		if err != nil {
+			return err
+		}
+		which := "its"
+		if len(c.Shard) > 0 {
+			which = "the given"
+		}
+		return x.PrintDone(r.GetHeader(), call.Done{Group: c.Group, Shards: new(r.GetUnparked())},
+			"group %s is running, and %s parked or isolated shards are retried now (parked: %d)", c.Group, which, r.GetUnparked())
+	})
+}
+
+type groupRemove struct {
+	call.Mutation
+
+	Group string `arg:"" help:"Name of the group."`
+}
+
+// Run removes a group.
+func (c *groupRemove) Run(x *call.Call) error {
+	header, err := x.Header(c.Mutation)
+	if err != nil {
+		return err
+	}
+	req := &weirv1.RemoveGroupRequest{Header: header, Name: c.Group}
+	return x.Mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+		r, err := weirv1.NewGroupsClient(conn).RemoveGroup(ctx, req)
+		if err != nil {
+			return err
+		}
+		warnings := append(liveWorkers(x, ctx, c.Group), x.Stragglers(c.Group)...)
+		defer x.NoteProblems(warnings) // after the note of a replay
+		return x.PrintDone(r.GetHeader(), call.Done{Group: c.Group, Warnings: call.ProblemRows(warnings)},
+			"group %s is being removed; its name is free when its last shard has stopped", c.Group)
+	})
+}
+
+// liveWorkers returns a warning of workers that outlive their group. It is best effort: the command has succeeded either way.
+func liveWorkers(x *call.Call, ctx context.Context, group string) []*weirv1.Problem {
+	if g, err := x.API.Group(ctx, group, nil); err == nil && g.GetStatus() != weirv1.GroupStatus_GROUP_STATUS_REMOVING {
+		return nil // the response is a replay, and the group has been created again
+	}
+	nodes, _ := x.API.ListNodes(ctx, &weirv1.ListNodesRequest{Group: group})
+	live := 0
+	for _, node := range nodes {
+		if node.GetStatus() == weirv1.NodeStatus_NODE_STATUS_LIVE {
+			live++
+		}
+	}
+	if live == 0 {
+		return nil
+	}
+	return []*weirv1.Problem{{
+		Reason: "GROUP_HAS_WORKERS", Severity: weirv1.ProblemSeverity_PROBLEM_SEVERITY_WARNING,
+		Detail: fmt.Sprintf("group %s still has %s, and a worker that restarts with a count creates the group again", group, call.Count(live, "live worker")),
+		Remedy: "shut the workers down, and stop whatever restarts them",
+	}}
+}
