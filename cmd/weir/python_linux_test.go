@@ -165,7 +165,7 @@ func TestPythonClientLeavesNoSlot(t *testing.T) {
 		won += len(regexp.MustCompile(`ADMITTED (OPERATOR_EXISTS|EPOCH_MISMATCH)\n`).FindAllString(races, -1))
 	}
 	require.GreaterOrEqual(t, won, 4)
-	_, err = c.up.Exec("UPDATE accounts SET balance = -balance")
+	_, err := c.up.Exec("UPDATE accounts SET balance = -balance")
 	require.NoError(t, err)
 	c.awaitEqual("accounts")
 
