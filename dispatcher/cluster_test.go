@@ -38,12 +38,18 @@ type smallCluster struct {
 	running sync.WaitGroup
 }
 
+func (c *smallCluster) raiseLevel() {
+	c.do(&fsm.AnnounceServer{Server: "s1", HighestLevel: fsm.HighestLevel})
+	require.True(c.t, c.do(&fsm.SetFeatureLevel{Level: fsm.HighestLevel}).OK())
+}
+
 func newSmallCluster(t *testing.T) *smallCluster {
 	t.Helper()
 	clk := clock.NewBubble()
 	c := &smallCluster{Log: memlog.New(clk), t: t, clk: clk}
 	c.BeginTerm("s1")
 	c.do(&fsm.BeginGeneration{Generation: 7, Cluster: "c1", Why: fsm.GenerationBootstrap})
+	c.raiseLevel()
 	limits := scheduler.DefaultLimits()
 	limits.ColdStartMS = 0 // the tests start a standby after the owner, and expect it to stay empty
 	var err error

@@ -174,7 +174,6 @@ func TestASinkThatGoesBack(t *testing.T) {
 				defer r.close()
 				r.keepWAL = time.Hour
 				r.restore(r.View())
-				r.upgrade()
 				scenario(r)
 			})
 		})

@@ -25,7 +25,6 @@ import (
 func newPgoutputRig(t *testing.T, statements ...string) *restoreRig {
 	r := newRestoreRig(t, database.New(t, database.Logical), false)
 	t.Cleanup(r.close)
-	r.upgrade()
 	r.exec(statements...)
 	return r
 }

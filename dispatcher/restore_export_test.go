@@ -34,6 +34,7 @@ func StartGeneration(t *testing.T, number fsm.Generation, backup *fsm.View, sour
 	}
 	term := c.BeginTerm("s1")
 	require.Equal(t, fsm.Accepted, c.do(&fsm.BeginGeneration{Generation: number, Cluster: "c1", Why: why}).Reason)
+	c.raiseLevel()
 	for c.View().HoldLeftMS() > 0 {
 		c.do(&fsm.Tick{ElapsedMS: fsm.MaxTickMS})
 	}

@@ -58,12 +58,6 @@ func newRestoreRig(t *testing.T, d database.Database, file bool) *restoreRig {
 	return r
 }
 
-// upgrade raises the feature level. A removed changefeed then waits for a task to drop its slot, which the rig does not run.
-func (r *restoreRig) upgrade() {
-	r.must(&fsm.AnnounceServer{Server: "s1", HighestLevel: fsm.HighestLevel})
-	r.must(&fsm.SetFeatureLevel{Level: fsm.HighestLevel})
-}
-
 // logState shows what a scenario that has timed out was waiting for.
 func (r *restoreRig) logState() {
 	view := r.View()
@@ -247,7 +241,7 @@ func (r *restoreRig) discardReplicas() {
 }
 
 func (r *restoreRig) recreate() {
-	r.must(&fsm.RemoveChangefeed{Name: r.name})
+	r.must(&fsm.AbandonChangefeed{Name: r.name}) // a removal would wait for a task to drop the slot, and the rig runs none
 	until(r.t, "the changefeed is removed", func() bool { return r.feed().ID == 0 })
 	r.discardReplicas()
 	r.create("a", "b")
@@ -399,9 +393,6 @@ func TestChangefeedsAfterARestore(t *testing.T) {
 			t.Run(name, func(t *testing.T) {
 				r := newRestoreRig(t, databases[name], strings.HasPrefix(name, "file"))
 				defer r.close()
-				if name != "changefeed recreated" {
-					r.upgrade()
-				}
 				scenario(r)
 			})
 		})

@@ -30,7 +30,7 @@ func TestAHungFileBlocksNeitherQueriesNorShutdown(t *testing.T) {
 		defer close(done)
 		r.Run(ctx)
 	}()
-	require.Len(t, r.events(), 2)
+	require.Len(t, r.events(), 3)
 	cancel()
 	<-done
 	require.NoError(t, os.WriteFile(path, nil, 0o600))

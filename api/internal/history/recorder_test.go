@@ -40,6 +40,8 @@ func newRig(t testing.TB) *rig {
 	close(r.loaded)
 	r.apply(&fsm.BeginTerm{Server: "s1"})
 	r.apply(&fsm.BeginGeneration{Generation: 1, Cluster: "c", Why: fsm.GenerationBootstrap})
+	r.apply(&fsm.AnnounceServer{Server: "s1", HighestLevel: fsm.HighestLevel})
+	r.apply(&fsm.SetFeatureLevel{Level: fsm.HighestLevel})
 	return r
 }
 
@@ -148,6 +150,7 @@ func TestRequestsNameTheirRequester(t *testing.T) {
 		lines = append(lines, e.GetBy()+": "+e.GetSummary())
 	}
 	require.Equal(t, []string{
+		fmt.Sprintf("ann: The feature level was set to %d.", fsm.HighestLevel),
 		"ann: Changefeed f was created with 3 tables.",
 		"ann: Changefeed f added dispatcher 1 (public.t0) to node n1.",
 		"ann: Changefeed f added 2 dispatchers to node n1.",
@@ -168,7 +171,7 @@ func TestAStormStaysWithinItsLane(t *testing.T) {
 	require.LessOrEqual(t, len(r.lanes[failureLane].waiting), maxWaiting+1)
 	require.Equal(t, rounds*300, total(r.events(kindFailure))+total(r.lanes[failureLane].waiting))
 	r.createTables(1)
-	require.Len(t, r.events(kindRequest), 2)
+	require.Len(t, r.events(kindRequest), 3)
 
 	twoDays := int(laneCount) * (burstBytes + int(2*dayMS/periodMS)*bytesPerRound)
 	require.Less(t, twoDays, eventStream.limit()/4*3, "docs/reference/limits.md promises two days")
