@@ -85,7 +85,7 @@ func (w *worker) startTimedOut(end *exitStatus) *exitStatus {
 }
 
 // checkSchemes rejects a placement that the node cannot run, before it claims anything. The scheduler avoids such placements,
-// but an administrator can request one, and a server of release 0.1.0 does not know the schemes. The failure is not fatal,
+// but an administrator can request one. The failure is not fatal,
 // because another node may support the changefeed.
 func (w *worker) checkSchemes() *exitStatus {
 	cfg, work := &w.node.cfg, w.work

@@ -175,7 +175,7 @@ func (namedWire) EncodePeer(id raft.ServerID, address raft.ServerAddress) []byte
 	return []byte(string(address) + "#" + string(id))
 }
 
-// DecodePeer returns the address. It also accepts one without an id, as release 0.1.0 sends it.
+// DecodePeer returns the address.
 func (namedWire) DecodePeer(b []byte) raft.ServerAddress {
 	address, _, _ := bytes.Cut(b, []byte("#"))
 	return raft.ServerAddress(address)

@@ -37,7 +37,7 @@ const (
 	// repairElections is how long a damaged server looks for a leader, in election timeouts.
 	repairElections = 40
 	// repairIdleTimeout ends a transfer on which nothing arrives. The leader sends an empty line at a shorter interval while it
-	// takes the snapshot. Releases 0.1.0 and 0.2.0 cannot repair a server, and send nothing.
+	// takes the snapshot.
 	repairIdleTimeout = 3 * time.Second
 	repairKeepalive   = time.Second
 

@@ -198,9 +198,6 @@ func (k *call) invoke(ctx context.Context, cc *conns.Conn) *Error {
 	if err := cc.Invoke(pin.outgoing(ctx), k.method, k.req, k.resp, grpc.Header(&header)); err != nil {
 		return pin.check(cc.Target(), clusterOf(header), decode(err, cc.Target(), k.header != nil))
 	}
-	if registered, ok := k.resp.(*weirv1.RegisterResponse); ok { // older servers name their cluster only here
-		return pin.check(cc.Target(), registered.GetCluster(), nil)
-	}
 	return pin.check(cc.Target(), clusterOf(header), nil)
 }
 

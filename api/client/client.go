@@ -24,7 +24,7 @@ type Config struct {
 	Addresses []string
 	// OneCluster keeps the client with the first cluster that serves it, and Cluster with the one that has this id. It then passes over
 	// the servers of other clusters, and reports them to Logger and to its own cluster. Calls fail with WRONG_CLUSTER only once such
-	// servers have taken over all addresses. Servers up to release 0.4.0 are recognized only when they reject a node.
+	// servers have taken over all addresses.
 	OneCluster bool
 	Cluster    string
 	// TLS enables mutual TLS. The files are reloaded when they change, until Close.

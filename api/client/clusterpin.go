@@ -22,7 +22,7 @@ const (
 	logSightingEvery = time.Minute
 )
 
-// sighting is a meeting with a server of another cluster. A server up to release 0.4.0 does not name its cluster.
+// sighting is a meeting with a server of another cluster. Its id is unknown if a follower has forwarded the call there.
 type sighting struct {
 	address, cluster string
 	at               time.Time

@@ -24,11 +24,10 @@ func (c *concernList) checkCertificates() {
 		when := e.At.UTC().Format(time.RFC3339)
 		x := &weirv1.Concern{
 			Severity: warning, Reason: reasonCertificateExpiring, Subject: "certificate " + e.Of.String(), SinceUnixMs: e.WarnFrom.UnixMilli(),
-			Summary: fmt.Sprintf("Certificate %s expires at %s.", e.Of, when),
-			Cause:   "A running process uses it, and cannot reach the servers from then on.",
-			NextStep: "Issue it again, and copy the files to every process that has it. A process of release 0.3.0 or earlier presents " +
-				"them only at its next connection.",
-			Command: e.Of.IssueCommand() + " --force",
+			Summary:  fmt.Sprintf("Certificate %s expires at %s.", e.Of, when),
+			Cause:    "A running process uses it, and cannot reach the servers from then on.",
+			NextStep: "Issue it again, and copy the files to every process that has it.",
+			Command:  e.Of.IssueCommand() + " --force",
 		}
 		if e.OfCA {
 			listedCA = true

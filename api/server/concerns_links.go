@@ -54,10 +54,9 @@ func (c *concernList) checkDetours() {
 	}
 	c.add(&weirv1.Concern{
 		Severity: actionRequired, Reason: reasonNodesRelayed, Subject: "server " + self, Server: self, SinceUnixMs: oldest.sinceMS,
-		Summary: advice.Sentence(who + " cannot reach the leader " + self),
-		Cause:   fmt.Sprintf("Connections to %s fail. Work continues, relayed by server %s.", s.host.AddressOf(s.config.ID), oldest.via),
-		NextStep: "Check the firewall, the routes and DNS between those machines and that address. The nodes then return by themselves, " +
-			"or after a restart if they run release 0.4.0 or older.",
+		Summary:  advice.Sentence(who + " cannot reach the leader " + self),
+		Cause:    fmt.Sprintf("Connections to %s fail. Work continues, relayed by server %s.", s.host.AddressOf(s.config.ID), oldest.via),
+		NextStep: "Check the firewall, the routes and DNS between those machines and that address. The nodes then return by themselves.",
 	})
 }
 

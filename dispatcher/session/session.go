@@ -316,6 +316,6 @@ type Registered struct {
 	TickMS, HeartbeatMS uint32
 	// Group is the shard group that the node has joined. It is empty if the server is too old to know groups.
 	Group string
-	// FailsafeMS is the limit that the cluster has recorded, which is zero below feature level 6.
+	// FailsafeMS is the limit that the cluster has recorded.
 	FailsafeMS uint32
 }

@@ -1,5 +1,4 @@
-// Package logcodec encodes and decodes log entries and snapshots. It is independent of transport and policy. It is not meant for
-// users, and is importable for compatibility only.
+// Package logcodec encodes and decodes log entries and snapshots. It is independent of transport and policy.
 //
 // Decoding is strict. An entry is decoded completely before any of it is applied, and unknown bytes stop the server,
 // because skipping them would make replicas diverge.

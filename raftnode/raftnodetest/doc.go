@@ -1,5 +1,4 @@
-// Package raftnodetest builds in-memory raftnode clusters for Weir's own tests. It is importable for compatibility
-// only, and production code must not import it.
+// Package raftnodetest builds in-memory raftnode clusters for Weir's own tests. Production code must not import it.
 //
 // The simulated network supports delays and one-way or two-way partitions, and the stores survive crashes. Clusters work
 // inside a testing/synctest bubble, where Raft's timeouts use fake time. Every wait is bounded and fails the test on

@@ -59,7 +59,7 @@ func (c *Clocks) AgreedMS(now time.Time) int64 {
 }
 
 // Observe records the response to a probe that was sent at sentMS by OwnMS. It assumes the smallest offset that explains the response,
-// so that a slow one is not taken for skew. Servers of earlier releases report no time, which is peerMS 0.
+// so that a slow one is not taken for skew. A peerMS of 0 is no time, and is ignored.
 func (c *Clocks) Observe(peer string, sentMS, peerMS int64, now time.Time) {
 	if peerMS == 0 {
 		return

@@ -124,7 +124,7 @@ func copyDetail(staleSinceMS int64) string {
 }
 
 // awaitsCopy reports whether a position is the start of a table's initial copy. Health relies on it until the node's first
-// report arrives, and for nodes of release 0.1.0, which do not report copies.
+// report arrives.
 func awaitsCopy(at fsm.Position) bool { return at.Stage == fsm.StageNone && at.TS > 0 }
 
 // inHandover reports whether a dispatcher that is not running was stopped as planned a moment ago.

@@ -54,8 +54,8 @@ func Resolve(ctx context.Context, runner Runner, req commands.Request, target Ta
 	return p, nil
 }
 
-// checkComplete checks a request that has nothing to resolve. Such a request must succeed with no agent running, as it did in
-// release 0.1.0. So only a problem that the check has found rejects it, and a check that cannot run does not.
+// checkComplete checks a request that has nothing to resolve. Such a request must succeed with no agent running.
+// So only a problem that the check has found rejects it, and a check that cannot run does not.
 func (p *Plan) checkComplete(ctx context.Context, runner Runner) error {
 	p.Check = unvalidatedTask(p.Given, p.Target)
 	if p.Check == nil {
@@ -129,7 +129,7 @@ func (p *Plan) publish(ctx context.Context, runner Runner, resolved *weirv1.AddT
 	}
 	result, err := runner.Publish(ctx, p, task)
 	if apierror.TaskReason(err) == taskreason.NoAgent && !commands.Unresolved(given) {
-		// A complete AddTables must succeed with no agent running, as in release 0.1.0. Its tables are then copied instead.
+		// A complete AddTables must succeed with no agent running. Its tables are then copied instead.
 		return nil
 	}
 	if result.GetStart() != nil {

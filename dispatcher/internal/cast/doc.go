@@ -2,7 +2,7 @@
 // existing rows get in an added column, and the values of a column whose type changes.
 //
 // It works on PostgreSQL's text format and must not depend on how a sink stores values. It serves the MySQL and SQLite
-// sinks, and is importable for compatibility only.
+// sinks.
 //
 // A returned value is exactly what PostgreSQL would output. If that is uncertain, the package returns an error and the
 // caller must reject the change.

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/changefeed/slotname"
 	"github.com/weir-project/weir/fsm"
 )
 
@@ -53,8 +54,8 @@ func TestSlotNames(t *testing.T) {
 	require.LessOrEqual(t, len(tempSlotName(a)), 63)
 	s := Slot{Name: tempSlotName(a), Temporary: true}
 	require.Equal(t, a, s.Anchor())
-	require.True(t, s.OfCluster("775f37eac93e0000"))
-	require.False(t, s.OfCluster("other"))
+	require.True(t, slotname.InCluster(s.Name, "775f37eac93e0000"))
+	require.False(t, slotname.InCluster(s.Name, "other"))
 }
 
 func TestMarks(t *testing.T) {

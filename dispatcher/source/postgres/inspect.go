@@ -186,9 +186,8 @@ func (in *inspector) checkTriggers(ctx context.Context, plugin string) error {
 	}
 	in.add(inspection.Finding{
 		Reason: stop.Reason, NeedsAction: true, Detail: preflight.FromStop(stop).Detail,
-		NextStep: "Install the event triggers again as an administrator. Below feature level 5, then copy the tables that were altered " +
-			"without them (weir table copy), and add those that were created (weir table add).",
-		Command: "weir source install " + shellword.Quote(in.Source),
+		NextStep: "Install the event triggers again as an administrator.",
+		Command:  "weir source install " + shellword.Quote(in.Source),
 	})
 	return nil
 }

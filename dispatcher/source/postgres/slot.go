@@ -67,11 +67,6 @@ func (s *Slot) Anchor() string {
 	return s.Name
 }
 
-// OfCluster reports whether the slot's name belongs to the cluster.
-func (s *Slot) OfCluster(cluster string) bool {
-	return slotname.InCluster(s.Name, cluster)
-}
-
 const slotColumns = `SELECT slot_name, temporary, active, coalesce(confirmed_flush_lsn, '0/0') - '0/0'::pg_lsn,
 	coalesce(pg_current_wal_insert_lsn() - restart_lsn, 0)::bigint, coalesce(wal_status, 'lost'), plugin, safe_wal_size
 	FROM pg_replication_slots WHERE database = current_database() AND `

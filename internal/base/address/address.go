@@ -1,5 +1,4 @@
-// Package address parses the database URIs of sources and sinks. It serves the built-in ones, and is importable for
-// compatibility only.
+// Package address parses the database URIs of sources and sinks.
 //
 // URIs are stored in the replicated state and displayed, so they must not contain passwords. Check [HoldsPassword] before
 // accepting a URI, and use [WithoutPassword] to print a rejected one.

@@ -12,8 +12,7 @@ const postgresPrefix = "postgres://"
 // Normalize rewrites libpq's other spellings of a PostgreSQL URI to postgres://USER@HOST:PORT/DATABASE: the scheme
 // postgresql, and the options host, port, user and dbname. It returns any other URI unchanged.
 //
-// Normalize a URI before it is stored. The state machine, and the agents of releases up to 0.2.0, know only this
-// spelling.
+// Normalize a URI before it is stored. The state machine knows only this spelling.
 func Normalize(uri string) string {
 	if rest, ok := strings.CutPrefix(uri, "postgresql://"); ok {
 		uri = postgresPrefix + rest

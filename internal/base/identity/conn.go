@@ -168,13 +168,9 @@ func (c *Conn) explainAlert(err error) error {
 		return errorf(ReasonUntrusted, "the peer does not trust %s (%s), issued by %q", describe(leaf), path, leaf.Issuer).
 			Next("add that CA to the peer's --tls-ca, or reissue it from the cluster's CA with: %s", issueCommand(leaf))
 	}
-	release := ""
-	if ids := identities(leaf); len(ids) == 1 && ids[0].Role.Limited() {
-		release = "upgrade the server if it runs release 0.4.0 or earlier, which rejects certificates that are limited to groups; otherwise "
-	}
 	return errorf(ReasonRejected, "the peer rejected %s (%s; %v)", describe(leaf), path, op.Err).
-		Next("%scheck both clocks, that the peer's CA bundle contains %q, and that a third-party client expects the name %s",
-			release, leaf.Issuer, ServerName)
+		Next("check both clocks, that the peer's CA bundle contains %q, and that a third-party client expects the name %s",
+			leaf.Issuer, ServerName)
 }
 
 // drain briefly waits for a rejected client to close the connection. Closing it with unread data would send a reset,

@@ -299,11 +299,3 @@ func TestSettledFilesAreStillReloaded(t *testing.T) {
 	backdate(time.Hour)
 	require.True(t, server.Status().Expiry.After(before))
 }
-
-func TestARejectedTeamLearnsThatTheServerMayBeTooOld(t *testing.T) {
-	ca := newCA(t)
-	team := Identity{Name: "ann", Role: GroupOperator, Groups: "orders"}
-	// A certificate from the future gets the same alert as one of an unknown role.
-	l := connect(t, start(t, issue(t, ca, team, day), day), start(t, issue(t, ca, s1, 0), 0))
-	requireReason(t, l.client.err, ReasonRejected, "release 0.4.0")
-}

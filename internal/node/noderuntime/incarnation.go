@@ -182,8 +182,7 @@ func (inc *Incarnation) awaitDrained(timeout time.Duration) {
 // stopAll asks every runner to stop, and waits up to Limits.StopDeadline for them, or longer for a [Prolonger]. It returns false if
 // the incarnation is fenced meanwhile.
 //
-// The final reports are held back at first, because the Goodbye releases all placements in one log entry. Sending them would also
-// do harm below feature level 4, where the state machine counts a stop that it has not ordered as a failure. If one runner is
+// The final reports are held back at first, because the Goodbye releases all placements in one log entry. If one runner is
 // slow to return, the reports of the others are sent after all, so that their successors need not wait for it.
 func (inc *Incarnation) stopAll() bool {
 	inc.mu.Lock()

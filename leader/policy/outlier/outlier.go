@@ -26,7 +26,7 @@ type Worker struct {
 	Shards      int
 	// Leaving means that it takes no shards.
 	Leaving bool
-	// Traffic is nil if the worker reports none, as those of release 0.4.0 do not.
+	// Traffic is nil if the worker reports none.
 	Traffic *session.Traffic
 }
 

@@ -1,5 +1,4 @@
-// Package demo holds a real change log, and the contents of the source's tables at its end, for the demo of weir dev. It is
-// importable for compatibility only.
+// Package demo holds a real change log, and the contents of the source's tables at its end, for the demo of weir dev.
 //
 // The log was captured from PostgreSQL by logical decoding (wal2json, format version 2) while pgbench's TPC-B script and
 // a small order script ran. It begins after the accounts had been loaded; the final tables hold the accounts that it
