@@ -124,11 +124,13 @@ func (w *World) creation() scriptedCommand {
 	if w.Workers > 0 {
 		return w.groupCreation()
 	}
+	// Without a pattern, the changefeed would not take the tables that barriers create.
+	const pattern = "public.*"
 	m := &fsm.CreateChangefeed{
 		Name: feedName, Source: "wal2json:/source", Sink: "sqlite:/sink", SinkFenced: w.MaxWriteMS == 0, SinkMaxWriteMS: w.MaxWriteMS,
-		Start: fsm.At(10), Tables: w.First, SyncPointEvery: w.SyncPoints,
+		Start: fsm.At(10), Tables: w.First, SyncPointEvery: w.SyncPoints, Scope: fsm.Scope{Include: fsm.PatternList("").With(pattern)},
 	}
-	line := "create-changefeed " + feedName + " start=10"
+	line := "create-changefeed " + feedName + " start=10 include=" + pattern
 	if w.MaxWriteMS != 0 {
 		line += fmt.Sprintf(" fenced=false max-write=%d", w.MaxWriteMS)
 	}
