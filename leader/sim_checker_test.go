@@ -28,6 +28,7 @@ type simChecker struct {
 	confirmed map[uint64]time.Duration // by term, when the latest quorum check began that has succeeded
 	listed    map[simListing]uint64    // the index of the first tick of a term that accepted an incarnation
 	fencedAt  map[fsm.Incarnation]uint64
+	expiredAt map[fsm.Incarnation]uint64
 }
 
 type simListing struct {
@@ -87,6 +88,7 @@ func newSimJudge(w *simWorld) *simChecker {
 		w: w, holders: map[fsm.Incarnation]*simHolder{}, gone: map[fsm.Incarnation]bool{}, issued: map[fsm.Incarnation]bool{},
 		heards: map[simHeartbeat]time.Duration{}, worst: math.MaxInt64,
 		confirmed: map[uint64]time.Duration{}, listed: map[simListing]uint64{}, fencedAt: map[fsm.Incarnation]uint64{},
+		expiredAt: map[fsm.Incarnation]uint64{},
 	}
 }
 
@@ -123,6 +125,7 @@ func (sc *simChecker) applied(s *simServer, index int, e *simEntry, verdicts []f
 			sc.ticked(c, v, done.named)
 		case *fsm.ExpireNode:
 			sc.expired(c)
+			sc.expiredAt[c.Incarnation] = uint64(index)
 		case *fsm.Goodbye:
 			sc.forgotten(c)
 		case *fsm.FenceNode:
@@ -234,11 +237,14 @@ func (sc *simChecker) acknowledgedByQuorum(n *simNode, inc fsm.Incarnation, a *s
 	sc.counts[countQuorumAcks]++
 	listedAt, listed := sc.listed[simListing{a.Term, inc}]
 	fencedAt, fenced := sc.fencedAt[inc]
+	expiredAt, expired := sc.expiredAt[inc]
 	switch {
 	case !listed || listedAt > a.Index:
 		sc.violation("an ack follows a tick that accepted the name: term %d acknowledges heartbeat %d of %s without one", a.Term, a.Seq, n)
 	case fenced && fencedAt <= a.Index:
 		sc.violation("a fenced node is not renewed: heartbeat %d of %s is acknowledged at index %d", a.Seq, n, a.Index)
+	case expired && expiredAt <= a.Index:
+		sc.violation("an expired node is not renewed: heartbeat %d of %s is acknowledged at index %d", a.Seq, n, a.Index)
 	case sc.confirmed[a.Term] < arrived:
 		sc.violation("an ack follows a quorum check that is younger than the heartbeat: heartbeat %d of %s came %v after the last one",
 			a.Seq, n, arrived-sc.confirmed[a.Term])
