@@ -33,7 +33,6 @@ const (
 	oneWriter    = "one writer per key"
 	overBefore   = "a lease is over before the work is given away"
 	notReopened  = "no ack opens an expired lease"
-	neverNamed   = "an ended incarnation is never named"
 	ackAccepted  = "an ack follows a tick that accepted the name"
 	ackConfirmed = "an ack follows a quorum check that is younger than the heartbeat"
 	fencedStays  = "a fenced node is not renewed"
@@ -89,7 +88,7 @@ func deadlineMutants() []leaseMutant {
 				old:    "out = append(out, uint64(inc))",
 				new:    "_ = inc",
 			},
-			shown: bySimulation(ackAccepted, notReopened),
+			shown: byNamedTest("./leader", "TestHazard_AnAckIsNotReleasedByATickThatRejectedTheNode"),
 		},
 		{
 			mutant: mutant{
@@ -111,7 +110,7 @@ func deadlineMutants() []leaseMutant {
 					"next, true\n\t\t}\n\t}\n" +
 					"\tif !ok || n.Status != NodeStatusLive {\n\t\treturn false",
 			},
-			shown: bySimulation(neverNamed),
+			shown: byNamedTest("./fsm", "TestHazard_ATickNamesIncarnationsNotSlots"),
 		},
 		{
 			mutant: mutant{
@@ -199,7 +198,7 @@ func expiryMutants() []leaseMutant {
 				old:    "\t\ta.ring[i%size] = at\n",
 				new:    "\t\tif a.first == 0 || i < a.first || i > a.last {\n\t\t\ta.ring[i%size] = at\n\t\t}\n",
 			},
-			shown: bySimulation(overBefore, oneWriter),
+			shown: byNamedTest("./fence", "TestHazard_AnIndexStoredAgainGetsItsNewTime"),
 		},
 		{
 			mutant: mutant{
