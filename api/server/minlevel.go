@@ -18,7 +18,7 @@ import (
 // fromMinLevel guards the handler of a call.
 func (s *Server) fromMinLevel(handler grpc.UnaryHandler) grpc.UnaryHandler {
 	return func(ctx context.Context, req any) (any, error) {
-		if !servesAnyLevel(req) {
+		if !servesAnyLevel(req) && !s.readsEmptyState(req) {
 			if err := s.checkMinLevel(); err != nil {
 				return nil, err
 			}
@@ -39,6 +39,17 @@ func servesAnyLevel(req any) bool {
 	default:
 		return false
 	}
+}
+
+// readsEmptyState reports whether a request is a stale read at a server that has no cluster yet. That is how a user learns why a founder or a
+// joiner waits, and the level is not the cause.
+func (s *Server) readsEmptyState(req any) bool {
+	q, reads := req.(query)
+	if !reads || q.GetRead().GetConsistency() != weirv1.Consistency_CONSISTENCY_STALE {
+		return false
+	}
+	view, ok := s.host.Applied()
+	return ok && view.Meta().Generation == 0
 }
 
 // checkMinLevel rejects a call if the local state is below the level. A server without a state leaves the error to the handler.

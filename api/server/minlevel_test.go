@@ -9,6 +9,7 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/internal/apitest"
+	"github.com/weir-project/weir/api/server"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/capability"
@@ -85,5 +86,21 @@ func TestAnAgentThatIsTooOldIsRejected(t *testing.T) {
 		node, err := c.Client().Node(t.Context(), "n1", nil)
 		require.NoError(t, err)
 		require.Equal(t, capability.OfAgent(), node.GetCapabilities())
+	})
+}
+
+// unfounded is a server that has applied no entry.
+type unfounded struct{ server.Backend }
+
+func (unfounded) Local() (*fsm.View, time.Duration, bool) { return fsm.New().View(), 0, true }
+
+func TestAServerWithoutAClusterStillShowsItsStatus(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := apitest.New(t, 1, func(cfg *server.Config) { cfg.Backend = unfounded{cfg.Backend} })
+		status, err := c.Client().Status(within(t, time.Second), false, &weirv1.ReadOptions{Consistency: weirv1.Consistency_CONSISTENCY_STALE})
+		require.NoError(t, err)
+		require.Zero(t, status.GetGeneration())
+		_, err = c.Client().Status(within(t, time.Second), false, nil)
+		require.Equal(t, "FEATURE_LEVEL_TOO_LOW", client.Reason(err))
 	})
 }
