@@ -62,13 +62,13 @@ func contentType(name string) string {
 	switch path.Ext(name) {
 	case ".html":
 		return "text/html; charset=utf-8"
-	case ".js":
+	case ".js", ".mjs":
 		return "text/javascript; charset=utf-8"
 	case ".css":
 		return "text/css; charset=utf-8"
 	case ".svg":
 		return "image/svg+xml"
-	case "", ".ts": // the license and the types of the chart library
+	case "", ".ts", ".mts": // the licenses and the types of the libraries
 		return "text/plain; charset=utf-8"
 	default:
 		return "application/octet-stream"

@@ -76,7 +76,12 @@ it("the console, with PostgreSQL", async (t) => {
     await source.sql("ALTER TABLE crm.notes ADD PRIMARY KEY (id)");
     await button("Add tables…").click();
     await page.getByRole("checkbox", { name: "crm.notes" }).check();
+    const dialog = page.getByRole("dialog");
+    await dialog.getByRole("radio").last().check();
     await audit(page, "add-tables");
+    assert.ok(await dialog.getByRole("radio").last().isChecked(), "a refresh keeps the choice");
+    await dialog.getByRole("searchbox").press("Enter"); // this must not send the request, which would skip the rows
+    await dialog.getByRole("radio").first().check();
     await confirm("Add tables");
     await sinkReturns("TABLE crm.notes", "7");
     await button("Remove crm.notes…").click();

@@ -7,9 +7,10 @@ import { actionDialog, closeAction, showActionDialog } from "./actions/dialog.js
 import { dropUnused, startPolling } from "./data/cache.js";
 import { nodeList } from "./data/cluster.js";
 import { followOwnership } from "./data/live.js";
-import { h, patch } from "./lib/dom.js";
+import { h } from "./lib/dom.js";
 import { invalidate, startRendering } from "./lib/frame.js";
 import { route } from "./lib/route.js";
+import { render as patch } from "./preact/preact.mjs";
 import { assignStyles } from "./ui/owners.js";
 import { applyTheme, banner, sidebar } from "./ui/shell.js";
 import { pageHeader } from "./ui/widgets.js";
@@ -76,7 +77,7 @@ function render() {
 
   const view = pageNamed(page)(params);
   const main = h("main", { key, tabindex: -1, class: page === "map" ? "map-page" : "page" }, view.body);
-  patch(document.body, [sidebar(page), h("div", { class: "content" }, banner(), main), actionDialog()]);
+  patch([sidebar(page), h("div", { class: "content" }, banner(), main), actionDialog()], document.body);
   dropUnused();
   document.title = `${view.title} · Weir`;
   view.afterRender?.();

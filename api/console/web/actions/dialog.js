@@ -133,8 +133,8 @@ export const group = (legend, content) => h("fieldset", { class: "choices" }, h(
  * @param {Child} label
  * @param {Child} [aside]
  */
-export function choice(input, label, aside) {
-  const control = h("input", { type: "radio", ...input });
+export function choice({ checked, ...input }, label, aside) {
+  const control = h("input", { type: "radio", defaultChecked: checked, ...input });
   return h("label", { key: input.value }, control, h("span", {}, label), h("span", { class: "muted" }, aside));
 }
 

@@ -60,7 +60,7 @@ const field = (name, label, placeholder) =>
     "label",
     { class: "field" },
     label,
-    h("input", { name, placeholder, required: true, autocomplete: "off", autocapitalize: "off", spellcheck: "false" }),
+    h("input", { name, placeholder, required: true, autocomplete: "off", autocapitalize: "off", spellcheck: false }),
   );
 
 function connection() {

@@ -64,7 +64,8 @@ export class TablePicker {
       this.#filter = inputValue(event);
       invalidate();
     };
-    const onkeydown = (/** @type {KeyboardEvent} */ event) => event.key !== "Enter"; // Enter must not submit that form
+    /** @param {KeyboardEvent} event */
+    const onkeydown = (event) => event.key === "Enter" && event.preventDefault(); // Enter must not submit that form
     return loaded(this.#tables, (tables) => {
       if (tables.length === 0) return note("The source has no table to add.");
       const matching = tables.filter((table) => qualified(table).toLowerCase().includes(this.#filter.toLowerCase()));

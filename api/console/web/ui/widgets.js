@@ -238,6 +238,6 @@ export const emptyState = (symbol, title, text, action) =>
  */
 export function select(label, param, value, options) {
   const onchange = (/** @type {Event} */ event) => setParams({ [param]: inputValue(event), offset: "" });
-  const items = options.map(([option, text]) => h("option", { key: option, value: option, selected: option === value }, text));
+  const items = options.map(([option, text]) => h("option", { key: option, value: option }, text));
   return h("select", { "aria-label": label, value, onchange }, items);
 }
