@@ -1,14 +1,9 @@
 package fsm
 
-import (
-	"slices"
-
-	"github.com/weir-project/weir/fsm/internal/wire"
-)
+import "github.com/weir-project/weir/fsm/internal/wire"
 
 // The order of the fields in this file is the log format, which the golden files of fsm/logcodec pin. A new field needs a new
-// feature level. Append it with wire.Trailing, which encodes a zero value as no bytes, so that earlier entries keep their
-// encoding.
+// feature level. Append it as a new last part of wire.Optional, so that earlier entries keep their encoding.
 
 // Code implements [Command].
 func (m *BeginTerm) Code(c *wire.Coder) { wire.Str(c, &m.Server) }
@@ -33,7 +28,7 @@ func (m *SetFeatureLevel) Code(c *wire.Coder) { wire.Uint32(c, &m.Level) }
 // Code implements [Command].
 func (m *SetPolicy) Code(c *wire.Coder) {
 	m.Policy.code(c)
-	m.Policy.codeTail(c)
+	m.Policy.codeOptional(c)
 }
 
 // Code implements [Command].
@@ -54,7 +49,7 @@ func (m *RegisterNode) Code(c *wire.Coder) {
 	c.Uint64(&m.LockDevice)
 	c.Uint64(&m.LockInode)
 	m.Gone.code(c)
-	codeNodeTail(c, &m.Declared, &m.Group, &m.WarmUpMS, &m.Resizable, &m.Receipts, &m.FailsafeMS)
+	codeNodeOptions(c, &m.Declared, &m.Group, &m.WarmUpMS, &m.Resizable, &m.Receipts, &m.FailsafeMS)
 }
 
 // Code implements [Command].
@@ -88,22 +83,7 @@ func (m *CreateChangefeed) Code(c *wire.Coder) {
 	m.Start.code(c)
 	wire.Slice(c, &m.Tables, codeTableSpec)
 	c.Uint64(&m.SyncPointEvery)
-	tail := creationTail{m.Scope, m.Placement}
-	wire.Trailing(c, &tail, (*creationTail).code)
-	if c.Decoding() {
-		m.Scope, m.Placement = tail.scope, tail.placement
-	}
-}
-
-// creationTail holds the fields that level 4 appends to a CreateChangefeed.
-type creationTail struct {
-	scope     Scope
-	placement PlacementRules
-}
-
-func (t *creationTail) code(c *wire.Coder) {
-	t.scope.code(c)
-	wire.Trailing(c, &t.placement, (*PlacementRules).code)
+	wire.Optional(c, m.Scope.code, m.Placement.code)
 }
 
 // Code implements [Command].
@@ -115,7 +95,7 @@ func (m *ResumeChangefeed) Code(c *wire.Coder) {
 	c.Bool(&m.HasFrom)
 	m.From.code(c)
 	c.Bool(&m.Force)
-	wire.Trailing(c, &m.Recopy, func(recopy *bool, c *wire.Coder) { c.Bool(recopy) })
+	wire.Optional(c, func(c *wire.Coder) { c.Bool(&m.Recopy) })
 }
 
 // Code implements [Command].
@@ -126,7 +106,7 @@ func (m *AddTables) Code(c *wire.Coder) {
 	wire.Str(c, &m.Changefeed)
 	m.Start.code(c)
 	wire.Slice(c, &m.Tables, codeTableSpec)
-	wire.Trailing(c, &m.Scope, (*Scope).code)
+	wire.Optional(c, m.Scope.code)
 }
 
 // Code implements [Command].
@@ -163,10 +143,7 @@ func (m *ReportPlacements) Code(c *wire.Coder) {
 		wire.Str(c, &r.Reason)
 		wire.Str(c, &r.Detail)
 	})
-	hasNotes := func() bool {
-		return slices.ContainsFunc(m.Reports, func(r PlacementReport) bool { return r.Notes != "" })
-	}
-	wire.TrailingFields(c, hasNotes, func() {
+	wire.Optional(c, func(c *wire.Coder) {
 		for i := range m.Reports {
 			wire.Str(c, &m.Reports[i].Notes)
 		}
@@ -214,12 +191,9 @@ func (m *ReportBarrier) Code(c *wire.Coder) {
 		r.Earlier.code(c)
 		r.Spec.code(c)
 	})
-	hasTraces := func() bool {
-		return slices.ContainsFunc(m.Reports, func(r BarrierReport) bool { return len(r.Spec.Traces) > 0 })
-	}
-	wire.TrailingFields(c, hasTraces, func() {
+	wire.Optional(c, func(c *wire.Coder) {
 		for i := range m.Reports {
-			wire.Slice(c, &m.Reports[i].Spec.Traces, codeTableTrace)
+			m.Reports[i].Spec.codeTraces(c)
 		}
 	})
 }
@@ -248,10 +222,7 @@ func (m *ReportExit) Code(c *wire.Coder) {
 	wire.Str(c, &m.Node)
 	wire.Str(c, &m.BootID)
 	m.Exit.code(c)
-	if c.Decoding() {
-		m.Shard, m.Cause = "", ""
-	}
-	wire.TrailingFields(c, m.hasEvidence, func() {
+	wire.Optional(c, func(c *wire.Coder) {
 		wire.Str(c, &m.Shard)
 		wire.Str(c, &m.Cause)
 	})
@@ -356,11 +327,8 @@ func codeTableRef(c *wire.Coder, t *TableRef) {
 	wire.Str(c, &t.Name)
 }
 
-// code leaves out the traces, which level 5 appends to the enclosing row or command.
+// code leaves out the traces, which are an optional part of the enclosing row or command.
 func (s *BarrierSpec) code(c *wire.Coder) {
-	if c.Decoding() {
-		s.Traces = nil
-	}
 	wire.Uint8(c, &s.Influence)
 	wire.Slice(c, &s.Tables, codeTableRef)
 	wire.Str(c, &s.Schema)
@@ -373,6 +341,8 @@ func (s *BarrierSpec) code(c *wire.Coder) {
 	c.Bool(&s.Trigger)
 	wire.Str(c, &s.Statement)
 }
+
+func (s *BarrierSpec) codeTraces(c *wire.Coder) { wire.Slice(c, &s.Traces, codeTableTrace) }
 
 func codePair(c *wire.Coder, p *Pair) {
 	wire.Uint(c, &p.Dispatcher)

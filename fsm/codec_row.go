@@ -6,8 +6,8 @@ import "github.com/weir-project/weir/fsm/internal/wire"
 // field by reflection to catch one that is left out.
 //
 // A row that does not use the features of a later level must keep its bytes, or its hash would differ between versions. Later
-// fields are therefore appended with wire.Trailing, which omits a zero value. Only the last field of a row can be omitted, so
-// each addition is nested in the previous one: that is the purpose of the types whose names contain "Tail".
+// fields are therefore parts of wire.Optional, which omits trailing parts that are zero. A new field is a new last part: the order
+// and the grouping of the existing ones are the format.
 
 func (n *Node) code(c *wire.Coder) {
 	wire.Str(c, &n.Name)
@@ -30,7 +30,7 @@ func (n *Node) code(c *wire.Coder) {
 	wire.Str(c, &n.DrainBy)
 	wire.Uint32(c, &n.DrainFrom)
 	c.Uint64(&n.DrainedAt)
-	codeNodeTail(c, &n.NodeSettings, &n.Group, &n.WarmUpMS, &n.Resizable, &n.Receipts, &n.FailsafeMS)
+	codeNodeOptions(c, &n.NodeSettings, &n.Group, &n.WarmUpMS, &n.Resizable, &n.Receipts, &n.FailsafeMS)
 }
 
 func (s *Server) code(c *wire.Coder) {
@@ -38,7 +38,7 @@ func (s *Server) code(c *wire.Coder) {
 	wire.Str(c, &s.Address)
 	wire.Uint32(c, &s.HighestLevel)
 	c.Uint64(&s.AnnouncedAt)
-	wire.Trailing(c, &s.Membership, (*Membership).code)
+	wire.Optional(c, s.Membership.code)
 }
 
 func (f *Changefeed) code(c *wire.Coder) {
@@ -64,18 +64,22 @@ func (f *Changefeed) code(c *wire.Coder) {
 	wire.Str(c, &f.Reason)
 	wire.Str(c, &f.Detail)
 	wire.Uint(c, &f.FailedBy)
-	level5 := changefeedLagTail{f.LagThresholdMS, changefeedTail5{f.MaxPerWorker, f.WorkerCrashes, f.Resizing, changefeedCatalogTail{f.Catalog, f.Protected}}}
-	last := changefeedTail4Last{f.Placement, changefeedGroupTail{f.Group, level5}}
-	level4 := changefeedTail4{f.Scope, changefeedTail4Rest{f.Verification, last}}
-	tail := changefeedTail{f.RewindFloor, changefeedTail3{f.Cleanup, level4}}
-	wire.Trailing(c, &tail, (*changefeedTail).code)
-	f.RewindFloor, f.Cleanup = tail.rewindFloor, tail.rest.cleanup
-	level4 = tail.rest.rest
-	f.Scope, f.Verification = level4.scope, level4.rest.verification
-	last = level4.rest.last
-	f.Placement, f.Group, level5 = last.placement, last.rest.group, last.rest.rest
-	f.LagThresholdMS, f.MaxPerWorker, f.WorkerCrashes = level5.lagThresholdMS, level5.rest.maxPerWorker, level5.rest.crashes
-	f.Resizing, f.Catalog, f.Protected = level5.rest.resizing, level5.rest.rest.catalog, level5.rest.rest.protected
+	wire.Optional(c,
+		f.RewindFloor.code,
+		f.Cleanup.code,
+		f.Scope.code,
+		f.Verification.code,
+		f.Placement.code,
+		f.Group.code,
+		func(c *wire.Coder) { c.Uint64(&f.LagThresholdMS) },
+		func(c *wire.Coder) {
+			wire.Uint32(c, &f.MaxPerWorker)
+			f.WorkerCrashes.code(c)
+			f.Resizing.code(c)
+		},
+		f.Catalog.code,
+		func(c *wire.Coder) { c.Bool(&f.Protected) },
+	)
 }
 
 func (t *Table) code(c *wire.Coder) {
@@ -86,13 +90,25 @@ func (t *Table) code(c *wire.Coder) {
 	c.Bool(&t.Trigger)
 	c.Bool(&t.Dropping)
 	c.Uint64(&t.CreatedAt)
-	shard := shardTail{t.Parked, tableTail5{t.Crashes, t.Descent, tableIdentityTail{t.Identity, t.Cursors, t.Notes}}}
-	tail := tableTail{t.Start, tableTailRest{t.Origin, tableTailLast{t.Difference, shard}}}
-	wire.Trailing(c, &tail, (*tableTail).code)
-	t.Start, t.Origin = tail.start, tail.rest.origin
-	t.Difference, shard = tail.rest.last.difference, tail.rest.last.shard
-	t.Parked, t.Crashes, t.Descent = shard.parked, shard.rest.crashes, shard.rest.descent
-	t.Identity, t.Cursors, t.Notes = shard.rest.rest.identity, shard.rest.rest.cursors, shard.rest.rest.notes
+	wire.Optional(c,
+		t.Start.code,
+		t.Origin.code,
+		t.Difference.code,
+		t.Parked.code,
+		func(c *wire.Coder) {
+			t.Crashes.code(c)
+			wire.Uint32(c, &t.Descent.Count)
+			wire.Str(c, &t.Descent.Predecessors)
+		},
+		func(c *wire.Coder) {
+			wire.Uint32(c, &t.Identity.ID)
+			c.Bool(&t.Identity.Named)
+			c.Bool(&t.Identity.Displaced)
+		},
+		t.Identity.Stamp.code,
+		func(c *wire.Coder) { wire.Str(c, &t.Cursors) },
+		func(c *wire.Coder) { wire.Str(c, &t.Notes) },
+	)
 }
 
 func (d *Dispatcher) code(c *wire.Coder) {
@@ -147,7 +163,17 @@ func (o *Operator) code(c *wire.Coder) {
 	})
 	wire.Slice(c, &o.Sources, wire.Uint[DispatcherID])
 	wire.Slice(c, &o.Made, wire.Uint[DispatcherID])
-	o.codeTail5(c)
+	wire.Optional(c,
+		func(c *wire.Coder) { c.Bool(&o.Warming) },
+		func(c *wire.Coder) {
+			wire.Uint32(c, &o.Count)
+			wire.Slice(c, &o.Children, codeChild)
+		},
+		func(c *wire.Coder) {
+			c.Bool(&o.Warm)
+			c.Bool(&o.Superseded)
+		},
+	)
 }
 
 func (b *Barrier) code(c *wire.Coder) {
@@ -172,7 +198,7 @@ func (b *Barrier) code(c *wire.Coder) {
 	c.Uint64(&b.StuckAt)
 	wire.Str(c, &b.Notes)
 	c.Uint64(&b.Seq)
-	wire.TrailingFields(c, func() bool { return len(b.Spec.Traces) > 0 }, func() { wire.Slice(c, &b.Spec.Traces, codeTableTrace) })
+	wire.Optional(c, b.Spec.codeTraces)
 }
 
 func (r *Request) code(c *wire.Coder) {
@@ -201,11 +227,14 @@ func (r *PlacementRecord) code(c *wire.Coder) {
 	wire.Uint8(c, &r.OperatorKind)
 	r.Position.code(c)
 	c.Uint64(&r.Seq)
-	r.codeShardRun(c)
+	wire.Optional(c, func(c *wire.Coder) {
+		wire.Uint(c, &r.Group)
+		c.Uint64(&r.RanMS)
+	})
 }
 
 // code encodes the settings of level 1. Those of later levels are optional, and must therefore come last in the enclosing row or
-// command, which calls codeTail for them.
+// command, which calls codeOptional for them.
 func (p *Policy) code(c *wire.Coder) {
 	c.Uint64(&p.MaxDispatchers)
 	wire.Uint32(c, &p.MaxPlacementsPerNode)
@@ -227,18 +256,7 @@ func (p *Policy) code(c *wire.Coder) {
 	wire.Uint32(c, &p.DrainAtOnce)
 }
 
-// codeTail codes the settings that levels 3 and 4 add. The meta row is hashed after every entry, so this must not allocate, as
-// passing a copy of the settings to [wire.Trailing] would.
-func (p *Policy) codeTail(c *wire.Coder) {
-	if c.Decoding() {
-		p.Spans, p.Scheduling = SpanPolicy{}, SchedulingPolicy{}
-	}
-	isSet := func() bool { return p.Spans != SpanPolicy{} || p.Scheduling != SchedulingPolicy{} }
-	wire.TrailingFields(c, isSet, func() {
-		p.Spans.code(c)
-		wire.Trailing(c, &p.Scheduling, (*SchedulingPolicy).code)
-	})
-}
+func (p *Policy) codeOptional(c *wire.Coder) { wire.Optional(c, p.Spans.code, p.Scheduling.code) }
 
 func (p *SchedulingPolicy) code(c *wire.Coder) {
 	c.Bool(&p.BalanceOff)
@@ -278,7 +296,7 @@ func (m *Meta) code(c *wire.Coder) {
 	c.Uint64(&m.LastRun)
 	c.Uint64(&m.RequestBaseMS)
 	c.Uint64(&m.RequestFloorMS)
-	m.Policy.codeTail(c)
+	m.Policy.codeOptional(c)
 }
 
 func (m *Membership) code(c *wire.Coder) {
@@ -293,119 +311,9 @@ func (u *Cleanup) code(c *wire.Coder) {
 	c.Bool(&u.KeepSlot)
 }
 
-// changefeedTail holds the fields that levels 2 and later append to a changefeed's row.
-type changefeedTail struct {
-	rewindFloor Position
-	rest        changefeedTail3
-}
-
-func (t *changefeedTail) code(c *wire.Coder) {
-	t.rewindFloor.code(c)
-	wire.Trailing(c, &t.rest, (*changefeedTail3).code)
-}
-
-// changefeedTail3 holds the fields of levels 3 and later.
-type changefeedTail3 struct {
-	cleanup Cleanup
-	rest    changefeedTail4
-}
-
-func (t *changefeedTail3) code(c *wire.Coder) {
-	t.cleanup.code(c)
-	wire.Trailing(c, &t.rest, (*changefeedTail4).code)
-}
-
-// changefeedTail4 holds the fields of level 4.
-type changefeedTail4 struct {
-	scope Scope
-	rest  changefeedTail4Rest
-}
-
-func (t *changefeedTail4) code(c *wire.Coder) {
-	t.scope.code(c)
-	wire.Trailing(c, &t.rest, (*changefeedTail4Rest).code)
-}
-
-// changefeedTail4Rest holds the fields of level 4 that follow the scope.
-type changefeedTail4Rest struct {
-	verification Verification
-	last         changefeedTail4Last
-}
-
-func (t *changefeedTail4Rest) code(c *wire.Coder) {
-	t.verification.code(c)
-	wire.Trailing(c, &t.last, (*changefeedTail4Last).code)
-}
-
-// changefeedTail4Last holds the fields of level 4 that follow the verification.
-type changefeedTail4Last struct {
-	placement PlacementRules
-	rest      changefeedGroupTail
-}
-
-func (t *changefeedTail4Last) code(c *wire.Coder) {
-	t.placement.code(c)
-	wire.Trailing(c, &t.rest, (*changefeedGroupTail).code)
-}
-
-// changefeedGroupTail holds the fields of level 4 that follow the placement rules.
-type changefeedGroupTail struct {
-	group GroupSpec
-	rest  changefeedLagTail
-}
-
-func (t *changefeedGroupTail) code(c *wire.Coder) {
-	t.group.code(c)
-	wire.Trailing(c, &t.rest, (*changefeedLagTail).code)
-}
-
-// changefeedLagTail holds the last field of level 4, and those of level 5.
-type changefeedLagTail struct {
-	lagThresholdMS uint64
-	rest           changefeedTail5
-}
-
-func (t *changefeedLagTail) code(c *wire.Coder) {
-	c.Uint64(&t.lagThresholdMS)
-	wire.Trailing(c, &t.rest, (*changefeedTail5).code)
-}
-
 func (s *Scope) code(c *wire.Coder) {
 	wire.Str(c, &s.Include)
 	wire.Str(c, &s.Exclude)
-}
-
-// tableTail holds the fields that level 4 appends to a table's row.
-type tableTail struct {
-	start Position
-	rest  tableTailRest
-}
-
-func (t *tableTail) code(c *wire.Coder) {
-	t.start.code(c)
-	wire.Trailing(c, &t.rest, (*tableTailRest).code)
-}
-
-// tableTailRest holds the fields of level 4 that follow the start position.
-type tableTailRest struct {
-	origin Position
-	last   tableTailLast
-}
-
-func (t *tableTailRest) code(c *wire.Coder) {
-	t.origin.code(c)
-	wire.Trailing(c, &t.last, (*tableTailLast).code)
-}
-
-// tableTailLast holds the fields of level 4 that follow the origin.
-type tableTailLast struct {
-	difference Difference
-	shard      shardTail
-}
-
-func (t *tableTailLast) code(c *wire.Coder) {
-	t.difference.code(c)
-	wire.Trailing(c, &t.shard, (*shardTail).code)
 }
 
 func (v *Verdict) code(c *wire.Coder) {

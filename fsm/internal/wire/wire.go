@@ -234,26 +234,51 @@ func Slice[T any](c *Coder, v *[]T, each func(*Coder, *T)) {
 	}
 }
 
-// Trailing codes an optional last field. Its zero value takes no bytes, so rows written before the field existed keep
-// their encoding and their hash.
-func Trailing[T comparable](c *Coder, v *T, code func(*T, *Coder)) {
-	var zero T
+// errAbsent is the error of a decoder only while [Optional] fills in the parts that the input lacks.
+var errAbsent = errors.New("the input ends before this optional part")
+
+// Optional codes the parts that later versions have appended to a row or a command, up to the last one that is set. A value that
+// uses none of the later parts thus keeps the bytes, and so the hash, that it had before they existed. Nothing may follow them.
+//
+// A part is one or more fields. It is set if its encoding has a byte other than zero, since a field encodes as zeros exactly if it
+// has its zero value. Decoding sets the absent parts to zero, and rejects input that ends with a part that is not set.
+func Optional(c *Coder, parts ...func(*Coder)) {
 	if c.decoding {
-		*v = zero
+		c.decodeOptional(parts)
+		return
 	}
-	TrailingFields(c, func() bool { return *v != zero }, func() { code(v, c) })
+	end := len(c.buf)
+	for _, code := range parts {
+		start := len(c.buf)
+		code(c)
+		if isSet(c.buf[start:]) {
+			end = len(c.buf)
+		}
+	}
+	c.buf = c.buf[:end]
 }
 
-// TrailingFields is [Trailing] for several fields that are coded together. isSet reports whether any of them is not zero. Before
-// decoding, the caller must have set them to zero.
-func TrailingFields(c *Coder, isSet func() bool, code func()) {
-	switch {
-	case !c.decoding && isSet():
-		code()
-	case c.decoding && c.pos < len(c.buf):
-		code()
-		if !isSet() {
+func (c *Coder) decodeOptional(parts []func(*Coder)) {
+	for _, code := range parts {
+		start := c.pos
+		if start == len(c.buf) {
+			c.Fail(errAbsent) // from now on, every read yields zero
+		}
+		code(c)
+		if c.pos == len(c.buf) && !isSet(c.buf[start:]) {
 			c.Fail(ErrNotCanonical)
 		}
 	}
+	if errors.Is(c.err, errAbsent) {
+		c.err = nil
+	}
+}
+
+func isSet(encoded []byte) bool {
+	for _, b := range encoded {
+		if b != 0 {
+			return true
+		}
+	}
+	return false
 }

@@ -115,3 +115,60 @@ func TestEncodingOnlyReads(t *testing.T) {
 	}
 	readers.Wait()
 }
+
+// extended has one fixed field and three optional parts, of which the second has two fields.
+type extended struct {
+	fixed, first uint64
+	name         string
+	flag         bool
+	list         []string
+}
+
+func (e *extended) code(c *Coder) {
+	c.Uint64(&e.fixed)
+	Optional(c,
+		func(c *Coder) { c.Uint64(&e.first) },
+		func(c *Coder) {
+			Str(c, &e.name)
+			c.Bool(&e.flag)
+		},
+		func(c *Coder) { Slice(c, &e.list, Str[string]) },
+	)
+}
+
+func TestOptionalPartsEndWithTheLastThatIsSet(t *testing.T) {
+	for _, tc := range []struct {
+		value extended
+		raw   []byte
+	}{
+		{extended{}, []byte{0}},
+		{extended{first: 5}, []byte{0, 5}},
+		{extended{name: "a"}, []byte{0, 0, 1, 'a', 0}},
+		{extended{flag: true}, []byte{0, 0, 0, 1}},
+		{extended{first: 5, list: []string{""}}, []byte{0, 5, 0, 0, 1, 0}},
+	} {
+		var enc Coder
+		tc.value.code(&enc)
+		require.Equal(t, tc.raw, enc.Bytes())
+
+		reused, dec := extended{1, 2, "old", true, []string{"old"}}, NewDecoder(tc.raw)
+		reused.code(&dec)
+		require.NoError(t, dec.Finish())
+		require.Equal(t, tc.value, reused)
+	}
+}
+
+func TestOptionalPartsHaveOneEncoding(t *testing.T) {
+	for raw, want := range map[string]error{
+		"":                         ErrTruncated,
+		"\x00\x00":                 ErrNotCanonical,
+		"\x00\x05\x00\x00":         ErrNotCanonical,
+		"\x00\x05\x00\x01\x00":     ErrNotCanonical,
+		"\x00\x05\x01a":            ErrTruncated,
+		"\x00\x05\x00\x01\x00\x00": ErrTrailing,
+	} {
+		dec := NewDecoder([]byte(raw))
+		new(extended).code(&dec)
+		require.ErrorIs(t, dec.Finish(), want, "%q", raw)
+	}
+}
