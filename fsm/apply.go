@@ -41,13 +41,21 @@ func (s *State) applyProposal(e Entry, p *Proposal) Verdict {
 		return v
 	}
 	x := entryContext{index: e.Index, term: e.Term, wallMS: p.WallMS, by: p.By}
-	v = p.Command.apply(s, x)
+	v = s.applyCommand(p.Command, x)
 	s.settleBarriers(x)
 	v.Index = e.Index
 	if !p.MayReplan(v) {
 		s.storeVerdict(p, body, v)
 	}
 	return v
+}
+
+// applyCommand rejects a command that a later feature level introduces. Unlike a rejection by precheck, this one is stored.
+func (s *State) applyCommand(c Command, x entryContext) Verdict {
+	if level := c.Kind().guardLevel(); !s.atLevel(level) {
+		return s.RequireLevel(level)
+	}
+	return c.apply(s, x)
 }
 
 // precheck runs the checks that apply to every command. A leader builds commands from what it has observed during its term, such

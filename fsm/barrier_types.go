@@ -48,7 +48,7 @@ type BarrierSpec struct {
 	// rewind may cross.
 	Statement string
 	// Traces say what has happened to each table, by its id. From [Level5] on they replace Drop, Add and Rename. Only the trigger's
-	// report counts, and Equal ignores them, because nodes of release 0.3.0 send none. They must not be proposed below level 5.
+	// report counts, and Equal ignores them, because nodes of release 0.3.0 send none.
 	Traces []TableTrace
 }
 

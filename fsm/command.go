@@ -82,8 +82,7 @@ type SetPolicy struct {
 	Policy Policy
 }
 
-// UpdatePolicy changes the named limits and keeps the others. It must not be proposed below [Level2], because servers of release
-// 0.1.0 cannot decode it.
+// UpdatePolicy changes the named limits and keeps the others.
 type UpdatePolicy struct {
 	Settings []PolicySetting
 }
@@ -120,18 +119,17 @@ type RegisterNode struct {
 	// proves that it has exited. If it has not ended yet, the registration ends it without waiting for its lease; see exit.go.
 	Gone Exit
 	// Declared holds the labels and weight that the node was started with. They are applied like a [ConfigureNode], but
-	// atomically with the registration, so that the scheduler cannot place work according to the node's old labels. Declared must
-	// be zero below [Level4].
+	// atomically with the registration, so that the scheduler cannot place work according to the node's old labels.
 	Declared NodeSettings
-	// Group is the shard group that the node joins, if any. Node must then be a [WorkerName]. Group must be empty below [Level4].
+	// Group is the shard group that the node joins, if any. Node must then be a [WorkerName].
 	Group string
-	// WarmUpMS is how long a move waits for this worker to warm up before it stops the origin. It must be zero below [Level5].
+	// WarmUpMS is how long a move waits for this worker to warm up before it stops the origin.
 	WarmUpMS uint32
-	// Resizable declares that the worker handles shards of any count. It must be false below [Level5].
+	// Resizable declares that the worker handles shards of any count.
 	Resizable bool
-	// Receipts declares that the server at Address confirms the requests that are routed to it. It must be false below [Level6].
+	// Receipts declares that the server at Address confirms the requests that are routed to it.
 	Receipts bool
-	// FailsafeMS is how long after the end of its lease the worker may continue fenced work. It must be zero below [Level6].
+	// FailsafeMS is how long after the end of its lease the worker may continue fenced work.
 	FailsafeMS uint32
 }
 
@@ -185,9 +183,8 @@ type CreateChangefeed struct {
 	// SyncPointEvery is the sync point interval in units of ts: there is one at each multiple above Start. Zero disables
 	// them.
 	SyncPointEvery uint64
-	// Scope has the patterns that selected Tables. It must be zero below [Level4].
-	Scope Scope
-	// Placement must be zero below [Level4].
+	// Scope has the patterns that selected Tables.
+	Scope     Scope
 	Placement PlacementRules
 }
 
@@ -202,8 +199,7 @@ type ResumeChangefeed struct {
 	HasFrom bool
 	From    Position
 	Force   bool
-	// Recopy starts a new run at From, which may be any position of the stage StageNone. HasFrom and Force are then ignored. It
-	// must not be proposed below level 4, because older servers cannot decode it.
+	// Recopy starts a new run at From, which may be any position of the stage StageNone. HasFrom and Force are then ignored.
 	Recopy bool
 }
 
@@ -227,7 +223,7 @@ type AddTables struct {
 	Changefeed string
 	Start      Position
 	Tables     []TableSpec
-	// Scope has the patterns that selected Tables. It must be zero below [Level4].
+	// Scope has the patterns that selected Tables.
 	Scope Scope
 }
 

@@ -51,7 +51,7 @@ func isCursorWord(text string, limit int) bool {
 	return text != "" && len(text) <= limit && strings.Trim(text, allowed) == ""
 }
 
-// RecordCursors adds to the lists of shards. It ignores a dispatcher that is gone or is no shard. It must not be proposed below [Level7].
+// RecordCursors adds to the lists of shards. It ignores a dispatcher that is gone or is no shard.
 type RecordCursors struct{ Shards []ShardCursors }
 
 // ShardCursors names cursors that a shard has used.
@@ -61,9 +61,6 @@ type ShardCursors struct {
 }
 
 func (m *RecordCursors) apply(s *State, _ entryContext) Verdict {
-	if v := s.RequireLevel(Level7); !v.OK() {
-		return v
-	}
 	for _, used := range m.Shards {
 		if shard, changed := s.withCursors(used); changed {
 			s.setTable(shard)

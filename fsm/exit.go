@@ -32,7 +32,6 @@ type ReportExit struct {
 	BootID string // with which the node has registered
 	Exit   Exit
 	// Shard names the shard whose code has ended the process, and Cause says how, as far as the process has left that for its witness.
-	// Both need [Level6].
 	Shard, Cause string
 }
 

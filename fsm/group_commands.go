@@ -6,7 +6,7 @@ import (
 	"strconv"
 )
 
-// The commands in this file must not be proposed below [Level4]. Their verdicts have the group's name and id in Facts.Changefeed
+// The verdicts of the commands in this file have the group's name and id in Facts.Changefeed
 // and Facts.ChangefeedID, and a shard's name in Facts.Table.
 
 // MaxShardsPerCommand bounds the shards that one command creates or names, and thereby the count of a group. No lease is renewed
@@ -17,13 +17,11 @@ const MaxShardsPerCommand = 10_000
 type CreateGroup struct {
 	Name string
 	// Count is the number of shards. Zero creates a group of named shards, which starts with Shards.
-	Count     uint32
-	Shards    []string
-	Placement PlacementRules
-	// MaxPerWorker must be zero below [Level5].
+	Count        uint32
+	Shards       []string
+	Placement    PlacementRules
 	MaxPerWorker uint32
-	// Protected must be false below [Level6].
-	Protected bool
+	Protected    bool
 }
 
 func (m *CreateGroup) apply(s *State, x entryContext) Verdict {
@@ -51,9 +49,6 @@ func (m *CreateGroup) apply(s *State, x entryContext) Verdict {
 }
 
 func (m *CreateGroup) admissible(s *State) Verdict {
-	if v := s.RequireLevel(Level4); !v.OK() {
-		return v
-	}
 	switch err := CheckGroupName(m.Name); {
 	case err != nil:
 		return malformed(err.Error())
@@ -120,7 +115,7 @@ func (s *State) shardsNamed(group Changefeed, names []string) ([]Table, Verdict)
 type ChangeShards struct {
 	Group       string
 	Add, Remove []string
-	// Park stops these shards until a [ResumeGroup]. It must be empty below [Level7], and cannot be combined with the other lists.
+	// Park stops these shards until a [ResumeGroup]. It cannot be combined with the other lists.
 	Park []string
 }
 
@@ -183,12 +178,10 @@ func (m *ChangeShards) park(s *State, group Changefeed, x entryContext) Verdict 
 
 // UpdateGroup replaces the placement rules of a group, which may be running, its limit of shards per worker, and its protection.
 type UpdateGroup struct {
-	Name      string
-	Placement PlacementRules
-	// MaxPerWorker must be zero below [Level5].
+	Name         string
+	Placement    PlacementRules
 	MaxPerWorker uint32
-	// Protected must be false below [Level6].
-	Protected bool
+	Protected    bool
 }
 
 func (m *UpdateGroup) apply(s *State, _ entryContext) Verdict {

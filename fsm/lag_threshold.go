@@ -19,16 +19,13 @@ func (f *Changefeed) EffectiveLagThresholdMS() uint64 {
 }
 
 // SetLagThreshold sets the lag threshold of a changefeed, which may be running. Zero restores the default. No rule of the state
-// machine reads the threshold; it is stored so that every leader judges the lag alike. It must not be proposed below [Level4].
+// machine reads the threshold; it is stored so that every leader judges the lag alike.
 type SetLagThreshold struct {
 	Name        string
 	ThresholdMS uint64
 }
 
 func (m *SetLagThreshold) apply(s *State, _ entryContext) Verdict {
-	if v := s.RequireLevel(Level4); !v.OK() {
-		return v
-	}
 	feed, v := s.feedNamed(m.Name)
 	if !v.OK() {
 		return v

@@ -14,7 +14,7 @@ type Membership struct {
 	Removed bool
 }
 
-// JoinServer adds a server or updates a member's addresses. It is idempotent. It must not be proposed below [Level3].
+// JoinServer adds a server or updates a member's addresses. It is idempotent.
 type JoinServer struct {
 	Server       ServerID
 	Address      string // gRPC
@@ -26,9 +26,6 @@ type JoinServer struct {
 }
 
 func (m *JoinServer) apply(s *State, x entryContext) Verdict {
-	if v := s.RequireLevel(Level3); !v.OK() {
-		return v
-	}
 	for _, field := range []string{string(m.Server), m.Address, m.RaftAddress, m.Directory} {
 		if field == "" || len(field) > maxName {
 			return malformed("a server's id, addresses and directory id must have 1 to 128 bytes")
@@ -56,7 +53,7 @@ func (m *JoinServer) apply(s *State, x entryContext) Verdict {
 	return accepted(f)
 }
 
-// RemoveServer starts or completes a server's removal. It is idempotent. It must not be proposed below [Level3].
+// RemoveServer starts or completes a server's removal. It is idempotent.
 type RemoveServer struct {
 	Server ServerID
 	// Done is set by the leader once the server is out of the Raft configuration.
@@ -64,9 +61,6 @@ type RemoveServer struct {
 }
 
 func (m *RemoveServer) apply(s *State, _ entryContext) Verdict {
-	if v := s.RequireLevel(Level3); !v.OK() {
-		return v
-	}
 	row, exists := s.servers.get(m.Server)
 	if !exists {
 		return rejected(UnknownServer, Facts{Server: m.Server})

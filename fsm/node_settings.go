@@ -7,8 +7,7 @@ import (
 	"github.com/weir-project/weir/fsm/internal/wire"
 )
 
-// A node's labels and weight belong to its name, so they are kept when the node restarts as a new incarnation. They are zero
-// below [Level4], and the commands in this file must not be proposed below that level.
+// A node's labels and weight belong to its name, so they are kept when the node restarts as a new incarnation.
 
 // Bounds of a node's weight, which is its capacity relative to the other nodes.
 const (
@@ -75,9 +74,6 @@ type ConfigureNode struct {
 }
 
 func (m *ConfigureNode) apply(s *State, _ entryContext) Verdict {
-	if v := s.RequireLevel(Level4); !v.OK() {
-		return v
-	}
 	n, ok := s.Node(m.Node)
 	if !ok {
 		return rejected(UnknownNode, Facts{Node: m.Node})
@@ -99,9 +95,6 @@ func (m *ConfigureNode) apply(s *State, _ entryContext) Verdict {
 type RemoveNode struct{ Node NodeName }
 
 func (m *RemoveNode) apply(s *State, _ entryContext) Verdict {
-	if v := s.RequireLevel(Level4); !v.OK() {
-		return v
-	}
 	n, ok := s.Node(m.Node)
 	switch {
 	case !ok:

@@ -42,16 +42,13 @@ func (d *data) Pins() iter.Seq2[DispatcherID, NodeName] {
 }
 
 // PinDispatcher pins a dispatcher to a node, which need not be live, or unpins it if Node is empty. It moves nothing: the
-// scheduler does that. It must not be proposed below [Level4].
+// scheduler does that.
 type PinDispatcher struct {
 	Dispatcher DispatcherID
 	Node       NodeName
 }
 
 func (m *PinDispatcher) apply(s *State, x entryContext) Verdict {
-	if v := s.RequireLevel(Level4); !v.OK() {
-		return v
-	}
 	row, ok := s.Dispatcher(m.Dispatcher)
 	if !ok {
 		return rejected(UnknownDispatcher, Facts{Dispatcher: m.Dispatcher})

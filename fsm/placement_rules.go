@@ -37,16 +37,13 @@ func (d *data) checkPlacementRules(r PlacementRules) Verdict {
 	return accepted(Facts{})
 }
 
-// SetPlacement replaces the placement rules of a changefeed, which may be running. It must not be proposed below [Level4].
+// SetPlacement replaces the placement rules of a changefeed, which may be running.
 type SetPlacement struct {
 	Changefeed string
 	Rules      PlacementRules
 }
 
 func (m *SetPlacement) apply(s *State, _ entryContext) Verdict {
-	if v := s.RequireLevel(Level4); !v.OK() {
-		return v
-	}
 	if v := s.checkPlacementRules(m.Rules); !v.OK() {
 		return v
 	}

@@ -29,10 +29,8 @@ type Policy struct {
 	FailAfter uint32
 	// DrainAtOnce bounds the concurrent moves of one drain.
 	DrainAtOnce uint32
-	// Spans must be zero below [Level3], because servers of release 0.1.0 cannot decode it.
-	Spans SpanPolicy
-	// Scheduling must be zero below [Level4].
-	Scheduling SchedulingPolicy
+	Spans       SpanPolicy
+	Scheduling  SchedulingPolicy
 }
 
 // SchedulingPolicy configures how the scheduler balances work. The zero value selects the defaults.
@@ -132,9 +130,6 @@ func (s *State) setPolicy(p Policy) Verdict {
 }
 
 func (m *UpdatePolicy) apply(s *State, _ entryContext) Verdict {
-	if v := s.RequireLevel(Level2); !v.OK() {
-		return v
-	}
 	merged, err := m.merge(s.meta.Policy, s.atLevel(Level4))
 	if err != nil {
 		return malformed(err.Error())

@@ -3,7 +3,7 @@ package fsm
 import "github.com/weir-project/weir/fsm/internal/wire"
 
 // The leader regularly has an agent compare a changefeed's tables with the catalogs of its source and its sink. The two commands in
-// this file store the results. Neither may be proposed below [Level5].
+// this file store the results.
 
 // ReconcileTables corrects which tables a changefeed has. Corrections that later commands have outdated are ignored.
 type ReconcileTables struct {
@@ -35,9 +35,6 @@ type TableBinding struct {
 
 // reconciled returns the changefeed that a reconciliation has examined, unless it was removed or rewound since.
 func (s *State) reconciled(id ChangefeedID, run uint64) (Changefeed, Verdict) {
-	if v := s.RequireLevel(Level5); !v.OK() {
-		return Changefeed{}, v
-	}
 	feed, ok := s.ChangefeedByID(id)
 	if !ok || feed.Run != run || !HasSlot(feed.Source) || feed.Status == ChangefeedIsRemoving || feed.Status == ChangefeedIsCreating {
 		return feed, rejected(UnknownChangefeed, Facts{ChangefeedID: id})

@@ -30,8 +30,5 @@ func (v Verdict) Code() string {
 }
 
 func (m *RecordVerdict) apply(s *State, _ entryContext) Verdict {
-	if v := s.RequireLevel(Level3); !v.OK() {
-		return v
-	}
 	return Verdict{Reason: m.Reason, Facts: m.Facts}
 }

@@ -16,7 +16,7 @@ import (
 //   - From level 6 on, a source may be parked, and that of a Split may be absent, so that a resize can be undone while its shards fail.
 
 // Reshard replaces shards of a group by the shards of another count that have the same keys. It admits a Split for one shard, and a
-// Merge for several. It must not be proposed below [Level5].
+// Merge for several.
 type Reshard struct {
 	Sources []DispatcherID
 	Count   uint32
@@ -63,9 +63,6 @@ func (m *Reshard) apply(s *State, x entryContext) Verdict {
 
 // resolve returns the sources by id, after the checks that precede the admission table.
 func (m *Reshard) resolve(s *State) (group Changefeed, rows []Dispatcher, v Verdict) {
-	if v := s.RequireLevel(Level5); !v.OK() {
-		return group, nil, v
-	}
 	if len(m.Sources) == 0 || len(m.Sources) > maxSpans || len(m.Targets) > maxSpans || m.Count == 0 || m.Count > MaxShardsPerCommand {
 		return group, nil, malformed(fmt.Sprintf("name 1 to %d shards, and a new count from 1 to %d", maxSpans, MaxShardsPerCommand))
 	}

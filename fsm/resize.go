@@ -34,7 +34,7 @@ func (f *Changefeed) IsResized() bool { return f.Resizing.Count != 0 }
 func (f *Changefeed) ShardCount() uint32 { return cmp.Or(f.Resizing.Count, f.Group.Count) }
 
 // ResizeGroup sets the count of a group's shards, and replaces its automatic resizing. A paused group whose shards have all stopped is
-// changed at once. It must not be proposed below [Level5].
+// changed at once.
 type ResizeGroup struct {
 	Name string
 	// Count is zero to keep the shards as they are.
@@ -62,9 +62,6 @@ func (m *ResizeGroup) apply(s *State, x entryContext) Verdict {
 }
 
 func (m *ResizeGroup) admissible(s *State) (Changefeed, Verdict) {
-	if v := s.RequireLevel(Level5); !v.OK() {
-		return Changefeed{}, v
-	}
 	group, v := s.groupNamed(m.Name)
 	switch a := m.Auto; {
 	case !v.OK():

@@ -10,8 +10,7 @@ import (
 
 // A revocation denies access to every certificate with a given name, whenever it was issued. The state machine stores the list,
 // and the servers enforce it. Two rules are checked in Apply instead of the API, because concurrent requests could otherwise
-// break them: at least one administrator keeps access, and no member of the cluster is revoked. The commands in this file must
-// not be proposed below [Level4].
+// break them: at least one administrator keeps access, and no member of the cluster is revoked.
 
 const (
 	// maxNamesPerCommand bounds the names of one command.
@@ -78,9 +77,6 @@ func (m *RevokeNames) check(s *State) Verdict {
 // may have been committed since. Without this check, two administrators could revoke each other, or one could undo their own
 // revocation.
 func (s *State) checkRevocationCommand(names []string, caller string) Verdict {
-	if v := s.RequireLevel(Level4); !v.OK() {
-		return v
-	}
 	invalid := func(name string) bool { return name == "" || len(name) > maxCertificateName }
 	if len(names) == 0 || len(names) > maxNamesPerCommand || slices.ContainsFunc(names, invalid) {
 		return malformed("give 1 to 256 certificate names of 1 to 253 bytes")

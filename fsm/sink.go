@@ -1,7 +1,6 @@
 package fsm
 
-// ReplaceSink gives a paused or failed changefeed another sink URI, together with an ordinary update. It must not be proposed
-// below [Level4].
+// ReplaceSink gives a paused or failed changefeed another sink URI, together with an ordinary update.
 //
 // The dispatchers keep their positions. The state machine cannot know whether the new sink holds the changes up to them, so
 // the proposer must have checked that.
@@ -14,9 +13,6 @@ type ReplaceSink struct {
 }
 
 func (m *ReplaceSink) apply(s *State, x entryContext) Verdict {
-	if v := s.RequireLevel(Level4); !v.OK() {
-		return v
-	}
 	feed, v := m.Update.admissible(s)
 	switch {
 	case !v.OK():

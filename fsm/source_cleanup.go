@@ -62,9 +62,6 @@ func (d *data) AwaitsCleanup(feed Changefeed) bool {
 type ReserveChangefeed struct{ Create CreateChangefeed }
 
 func (m *ReserveChangefeed) apply(s *State, x entryContext) Verdict {
-	if v := s.RequireLevel(Level3); !v.OK() {
-		return v
-	}
 	if v := m.Create.admissible(s, 0); !v.OK() {
 		return v
 	}
@@ -140,9 +137,6 @@ type AbandonChangefeed struct {
 }
 
 func (m *AbandonChangefeed) apply(s *State, x entryContext) Verdict {
-	if v := s.RequireLevel(Level3); !v.OK() {
-		return v
-	}
 	feed, ok := s.Changefeed(m.Name)
 	if !ok || (m.ID != 0 && m.ID != feed.ID) {
 		return rejected(UnknownChangefeed, Facts{Changefeed: m.Name, ChangefeedID: m.ID})

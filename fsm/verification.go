@@ -3,8 +3,8 @@ package fsm
 import "github.com/weir-project/weir/fsm/internal/wire"
 
 // The leader compares replicas with their sources outside the state machine. Only the schedule and the outcome are stored, so
-// that a replica that is known to be wrong stays reported after a leader change. None of these commands may be proposed below
-// [Level4]. Times are Unix milliseconds from the proposer's clock, because a schedule keeps running while there is no leader.
+// that a replica that is known to be wrong stays reported after a leader change. Times are Unix milliseconds from the proposer's clock,
+// because a schedule keeps running while there is no leader.
 
 // MinVerifyEveryMS and MaxVerifyEveryMS bound a schedule's interval.
 const (
@@ -41,9 +41,6 @@ type ScheduleVerification struct {
 }
 
 func (m *ScheduleVerification) apply(s *State, x entryContext) Verdict {
-	if v := s.RequireLevel(Level4); !v.OK() {
-		return v
-	}
 	feed, v := s.feedNamed(m.Name)
 	switch {
 	case !v.OK():
@@ -72,9 +69,6 @@ type RecordComparison struct {
 }
 
 func (m *RecordComparison) apply(s *State, x entryContext) Verdict {
-	if v := s.RequireLevel(Level4); !v.OK() {
-		return v
-	}
 	t, ok := s.Table(m.Table)
 	if !ok || t.Trigger || t.Dropping {
 		return rejected(UnknownTable, Facts{TableID: m.Table})
@@ -105,9 +99,6 @@ type FinishVerification struct {
 }
 
 func (m *FinishVerification) apply(s *State, x entryContext) Verdict {
-	if v := s.RequireLevel(Level4); !v.OK() {
-		return v
-	}
 	feed, ok := s.ChangefeedByID(m.ID)
 	if !ok {
 		return rejected(UnknownChangefeed, Facts{ChangefeedID: m.ID})

@@ -119,13 +119,10 @@ func (s *State) noteWarm(r *PlacementReport, x entryContext) {
 }
 
 // HandOver stops the origin of a move whose destination is warm, and has no effect on any other running operator. The scheduler can thus
-// let many shards warm up on a worker, and still try that worker with one. It must not be proposed below [Level6].
+// let many shards warm up on a worker, and still try that worker with one.
 type HandOver struct{ Op OpID }
 
 func (m *HandOver) apply(s *State, x entryContext) Verdict {
-	if v := s.RequireLevel(Level6); !v.OK() {
-		return v
-	}
 	op, running := s.operators.get(m.Op)
 	if !running {
 		return s.notRunning(m.Op)
