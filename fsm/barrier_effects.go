@@ -76,14 +76,14 @@ func (s *State) applyEffects(b Barrier, x entryContext) string {
 		notes = s.applyByName(feed, b, x)
 	}
 	// A table that the source has created is added even beyond max_dispatchers, because leaving it out would lose its rows.
-	if s.atLevel(Level2) && len(b.Spec.Add) > 0 && uint64(s.DispatchersReserved()) > s.meta.Policy.MaxDispatchers {
+	addsBeyondLimit := len(b.Spec.Add) > 0 && uint64(s.DispatchersReserved()) > s.meta.Policy.MaxDispatchers
+	if addsBeyondLimit && s.limitsAllDispatchers() {
 		notes = append(notes, "the cluster now exceeds max_dispatchers: raise the limit, merge spans or drop tables")
 	}
 	return strings.Join(notes, "; ")
 }
 
-// applyByName is applyEffects for a barrier without traces. That is every barrier below [Level5], and those of wal2json, of custom
-// sources and of agents of release 0.3.0.
+// applyByName is applyEffects for a barrier without traces. Those come from wal2json, from custom sources and from old logs.
 func (s *State) applyByName(feed Changefeed, b Barrier, x entryContext) (notes []string) {
 	var adds []tableLayout
 	outside, entering := setOf(s.outOfScope(b)), s.entering(feed, b)
@@ -152,22 +152,15 @@ func (s *State) addIfFree(feed Changefeed, spec tableLayout, start Position, x e
 }
 
 // spansAfterRename returns the spans of the table that replaces t in a rename: those of t's dispatchers that are not being
-// removed. At level 1 the whole key space is cut at their start keys instead, so ranges that the user had removed are replicated
-// again.
-func (s *State) spansAfterRename(t Table) []Span {
-	var spans []Span
-	var keys []string
+// removed.
+func (s *State) spansAfterRename(t Table) (spans []Span) {
 	for row := range s.DispatchersOfTable(t.ID) {
-		if row.Leaving {
-			continue
-		}
-		spans = append(spans, row.Span)
-		if row.Span.Start != "" {
-			keys = append(keys, row.Span.Start)
+		if !row.Leaving {
+			spans = append(spans, row.Span)
 		}
 	}
-	if !s.atLevel(Level2) {
-		return WholeTable().Cut(keys)
+	if !s.renamesKeepSpans() {
+		return wholeTableCutAt(spans)
 	}
 	return spans
 }

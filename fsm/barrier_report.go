@@ -246,7 +246,8 @@ func (s *State) recordWaiting(row Dispatcher, r *BarrierReport, x entryContext) 
 	if row.ID == feed.Trigger {
 		b.TriggerSaid = true
 		// The trigger's next placement may be on a node that sends no traces, and could not follow the moves in a write order.
-		if s.atLevel(Level5) && b.Status == BarrierCollecting && b.Spec.Influence == InfluenceTables {
+		takesTraces := b.Status == BarrierCollecting && b.Spec.Influence == InfluenceTables
+		if takesTraces && s.identifiesTables() {
 			b.Spec.Traces = r.Spec.Traces
 		}
 		feed.Chain = feed.Chain.Max(key.At)

@@ -47,7 +47,8 @@ func (m *CreateChangefeed) create(s *State, id ChangefeedID, x entryContext) Ver
 		SyncPointEvery: m.SyncPointEvery, SyncPointAfter: m.Start, Watermark: m.Start, WatermarkAt: x.index, StatusAt: x.index, StatusBy: x.by,
 		Placement: m.Placement,
 	}
-	if m.Scope == (Scope{}) && s.meta.Level >= Level8 && NamesSelectOnlyThemselves(m.Source) {
+	hasOnlyNames := m.Scope == Scope{} && NamesSelectOnlyThemselves(m.Source)
+	if hasOnlyNames && s.takesOnlyNamedTables() {
 		feed.Scope.Include = NoPattern
 	}
 	feed.Scope = s.extendedScope(feed, m.Scope, m.Tables)
@@ -222,7 +223,7 @@ func (m *ResumeChangefeed) apply(s *State, x entryContext) Verdict {
 		if v := s.checkAllStopped(feed); !v.OK() {
 			return v
 		}
-		if v := s.CheckRewind(m); !v.OK() && s.atLevel(Level2) {
+		if v := s.CheckRewind(m); !v.OK() && s.guardsRewinds() {
 			return v
 		}
 		feed = s.rewind(feed, m.From, x)
@@ -289,7 +290,7 @@ func (m *UpdateChangefeed) admissible(s *State) (Changefeed, Verdict) {
 
 func (m *UpdateChangefeed) update(s *State, feed Changefeed, x entryContext) {
 	if m.Source != "" {
-		if s.atLevel(Level3) {
+		if s.cleansUpSources() {
 			feed.rememberSource(m.Source)
 		}
 		// The URI's options may now admit old tables that they used to keep out.

@@ -16,7 +16,7 @@ import "fmt"
 // A single crash, a network partition or a lost quorum does not meet the second condition. Nodes that are killed repeatedly for
 // another reason do not meet the third, because the changefeed advances between the kills.
 //
-// Shards have no watermark, and can be told apart from each other. From level 5 on, their losses are recorded instead (worker_losses.go).
+// Shards have no watermark, and can be told apart from each other. Their losses are recorded instead (worker_losses.go).
 
 const (
 	// crashSoonMS is how long after its start a placement can be blamed for the death of its node.
@@ -56,9 +56,8 @@ func crashed(n *Node, why endCause) bool {
 // lossOf decides whether the end of an incarnation can be blamed on its work. The caller must not have changed the node's
 // status yet.
 func (s *State) lossOf(n Node, why endCause) loss {
-	// Scenario files run under a simulated level. This check uses the recorded level, so that files recorded with releases
-	// 0.1.0 and 0.2.0 keep their output.
-	if s.meta.Level < Level4 || !crashed(&n, why) || s.recordsShardRuns(&n) {
+	blamesWork := crashed(&n, why) && !s.recordsShardRuns(&n)
+	if !blamesWork || !s.detectsCrashLoops() {
 		return loss{}
 	}
 	var stalled ChangefeedID

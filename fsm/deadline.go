@@ -6,10 +6,9 @@ import "math"
 // that a user or the scheduler can cancel the operator or fence the node. It never reassigns work, because the slow node may
 // still be writing. The deadline of a warm-up is different: it ends that phase; see warmUpOverdue.
 
-// deadlineAfter returns the state-machine time ms from now. From level 2 on it saturates. At level 1 the sum can overflow to a
-// time in the past, and must keep doing so for old logs to replay identically.
+// deadlineAfter returns the state-machine time ms from now.
 func (d *data) deadlineAfter(ms uint64) uint64 {
-	if d.atLevel(Level2) {
+	if d.saturatesDeadlines() {
 		ms = min(ms, math.MaxUint64-d.meta.TimeMS)
 	}
 	return d.meta.TimeMS + ms
@@ -35,7 +34,8 @@ func (s *State) markStuck(x entryContext) {
 	var late []Barrier
 	for b := range s.barriers.all() {
 		feed, _ := s.ChangefeedByID(b.Key.Changefeed)
-		if b.StuckAt == 0 && b.DeadlineMS <= s.meta.TimeMS && feed.Status == ChangefeedRunning && len(late) < maxStuckPerTick {
+		newlyLate := b.StuckAt == 0 && b.DeadlineMS <= s.meta.TimeMS
+		if newlyLate && feed.Status == ChangefeedRunning && len(late) < maxStuckPerTick {
 			late = append(late, b)
 		}
 	}

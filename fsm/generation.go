@@ -72,8 +72,8 @@ func (s *State) endPreviousGeneration(x entryContext) {
 	s.expireRequestTimes()
 	for _, server := range slices.Collect(s.servers.all()) { // surviving servers announce themselves again
 		// The certificate of a removed server is still valid after a restore, and only the server's tombstone denies it access.
-		// From level 4 on, tombstones are therefore kept. As in lossOf, the recorded level decides, not a simulated one.
-		if !server.Removed || s.meta.Level < Level4 {
+		// Tombstones are therefore kept.
+		if !server.Removed || !s.keepsTombstones() {
 			s.servers.drop(&s.hash, server.ID)
 		}
 	}

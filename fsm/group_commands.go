@@ -126,10 +126,8 @@ func (m *ChangeShards) apply(s *State, x entryContext) Verdict {
 		return v
 	case len(m.Park) > 0:
 		return m.park(s, group, x)
-	case group.Group.Kind != GroupNamed && s.meta.Level >= Level5:
-		return malformed("group " + group.Name + " has a count, not named shards; change that with: weir group resize " + group.Name + " --shards N")
 	case group.Group.Kind != GroupNamed:
-		return malformed("group " + group.Name + " has a fixed number of shards, on which the routing of keys depends; create another group instead")
+		return s.rejectNamedShards(group)
 	case len(m.Add)+len(m.Remove) == 0:
 		return malformed("no shard is named")
 	}
@@ -154,6 +152,13 @@ func (m *ChangeShards) apply(s *State, x entryContext) Verdict {
 		s.addShard(group, name, x)
 	}
 	return accepted(shardCountFacts(group, len(added)))
+}
+
+func (d *data) rejectNamedShards(group Changefeed) Verdict {
+	if !d.suggestsResizing() {
+		return hasFixedCount(group)
+	}
+	return malformed("group " + group.Name + " has a count, not named shards; change that with: weir group resize " + group.Name + " --shards N")
 }
 
 func (m *ChangeShards) park(s *State, group Changefeed, x entryContext) Verdict {

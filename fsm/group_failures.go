@@ -29,7 +29,7 @@ func (t *Table) IsParkedOnRequest() bool { return t.Parked.Reason == ParkedOnReq
 // that has failed may be replaced, since its count may be the cause.
 func (d *data) checkReplaceable(group *Changefeed, rows []Dispatcher) Verdict {
 	for _, row := range rows {
-		if t, _ := d.Table(row.Table); t.IsParkedOnRequest() && d.meta.Level >= Level7 {
+		if t, _ := d.Table(row.Table); t.IsParkedOnRequest() && d.keepsParkedShards() {
 			return rejected(ShardParked, shardFacts(*group, t, row))
 		}
 	}
@@ -82,9 +82,8 @@ func (s *State) resumeShards(shards []Table) (unparked int) {
 	return unparked
 }
 
-// recordsShardRuns reports whether the node is a worker whose crashes and runs are recorded. As in lossOf, the recorded level
-// decides, so that scenario files of earlier releases keep their output.
-func (d *data) recordsShardRuns(n *Node) bool { return n.Group != "" && d.meta.Level >= Level5 }
+// recordsShardRuns reports whether the node is a worker whose crashes and runs are recorded.
+func (d *data) recordsShardRuns(n *Node) bool { return n.Group != "" && d.recordsRuns() }
 
 // ranMS returns for how long the placement has been in the phase Running, or zero if it is in another.
 func (d *data) ranMS(row *Dispatcher) uint64 {

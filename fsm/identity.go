@@ -3,7 +3,7 @@ package fsm
 import "github.com/weir-project/weir/fsm/internal/wire"
 
 // A table's name does not say which table it is: a migration can give the name to another table, which the user may never have
-// selected. From [Level5] on, a changefeed therefore knows each of its tables by the source's own id, which survives a rename.
+// selected. A changefeed therefore knows each of its tables by the source's own id, which survives a rename.
 //
 // Users select tables by name, so a table starts without an id. It is bound to one by the first barrier that names it
 // (table_moves.go), or by a comparison with the source's catalog (reconcile.go). Tables from below level 5 are bound in the same way.
@@ -86,7 +86,7 @@ func (s *State) addSelectedTables(feed Changefeed, specs []TableSpec, given Scop
 	for i := range specs {
 		layout := specs[i].layout()
 		last = s.addTable(feed, layout, start, x)
-		if s.atLevel(Level5) && HasSlot(feed.Source) {
+		if s.identifiesTables() && HasSlot(feed.Source) {
 			s.setIdentity(last, Identity{Named: given == Scope{} || !scope.selectsByPattern(layout.TableRef)})
 		}
 	}

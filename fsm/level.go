@@ -30,9 +30,6 @@ const (
 	HighestLevel = Level8
 )
 
-// atLevel reports whether the rules of a feature level are in force.
-func (d *data) atLevel(level uint32) bool { return max(d.meta.Level, d.simulatedLevel) >= level }
-
 // RequireLevel returns a FEATURE_LEVEL rejection unless the level is in force. Check it before proposing a command that a level
 // introduces: a server that does not support the level stops at an entry that it cannot decode.
 func (d *data) RequireLevel(level uint32) Verdict {
@@ -42,8 +39,8 @@ func (d *data) RequireLevel(level uint32) Verdict {
 	return rejected(FeatureLevel, FeatureLevelFacts(d.meta.Level, level))
 }
 
-// SimulateLevel applies the rules of a feature level even while the recorded level is lower. It is for scenarios and
-// model checking. The setting is in neither the log nor snapshots, so a replica must never use it.
+// SimulateLevel accepts the commands of a feature level, and applies most of its rules, even while the recorded level is lower. It is
+// for scenarios. The setting is in neither the log nor snapshots, so a replica must never use it.
 func (s *State) SimulateLevel(level uint32) { s.simulatedLevel = level }
 
 // guardLevel returns the level below which Apply rejects the command, or zero if there is none.
@@ -84,17 +81,22 @@ func (m *SetFeatureLevel) apply(s *State, _ entryContext) Verdict {
 	if !known {
 		return rejected(FeatureLevel, levelFacts("announced members", "", 0, m.Level))
 	}
-	if !s.atLevel(Level2) && m.Level >= Level2 {
+	s.raiseLevel(m.Level)
+	return accepted(FeatureLevelFacts(m.Level, 0))
+}
+
+// raiseLevel records a level, and converts the state for each level that it thereby passes.
+func (s *State) raiseLevel(level uint32) {
+	if !s.atLevel(Level2) && level >= Level2 {
 		s.initRewindFloors()
 	}
-	if s.meta.Level < Level8 && m.Level >= Level8 {
+	if !s.atRecordedLevel(Level8) && level >= Level8 {
 		s.removeWorkerText()
 		s.limitScopesToNames()
 	}
-	needsOrigins := !s.atLevel(Level4) && m.Level >= Level4
-	s.meta.Level = m.Level
-	if needsOrigins {
+	needsOrigins := !s.atLevel(Level4) && level >= Level4
+	s.meta.Level = level
+	if needsOrigins { // only now are origins stored
 		s.initOrigins()
 	}
-	return accepted(FeatureLevelFacts(m.Level, 0))
 }

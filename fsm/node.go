@@ -19,7 +19,7 @@ import (
 // that comes first ends the incarnation, so the tick rejects it and the node gets no acknowledgement. An incarnation never comes
 // back: a node that returns registers a new one, which owns nothing.
 //
-// From level 4 on, one tick per term is enough. The leader of that term may then renew the lease without further entries, and
+// One tick per term is enough. The leader of that term may then renew the lease without further entries, and
 // takes those renewals into account itself. Its successor does not know them; see carryLeases.
 
 // Limits on a registration. The wait before a node's work is reassigned depends only on its lease and clock class, so these
@@ -85,9 +85,9 @@ func (s *State) renewLease(inc Incarnation, index uint64) bool {
 // the log. That leader needed a quorum for each renewal, so all of them began before this entry was appended.
 //
 // An incarnation without a tick in the previous term was not renewed in it, and keeps its LastTick. A dead node's lease is thus
-// extended only once, however often the leader changes. Leaders go by the recorded level, so a simulated one does not count.
+// extended only once, however often the leader changes.
 func (s *State) carryLeases(index uint64) {
-	if s.meta.Level < Level4 {
+	if !s.carriesLeases() {
 		return
 	}
 	for _, n := range slices.Collect(s.Nodes()) {
@@ -127,7 +127,8 @@ func (m *RegisterNode) apply(s *State, x entryContext) Verdict {
 			return v
 		}
 	}
-	if limit := s.MaxWorkers(); (!known || old.ended()) && s.hasLiveWorkers(m.Group, limit) {
+	addsLiveNode := !known || old.ended()
+	if limit := s.MaxWorkers(); addsLiveNode && s.limitsWorkers() && s.hasLiveWorkers(m.Group, limit) {
 		return rejected(LimitReached, limitFacts(limitWorkers, uint64(limit), uint64(limit)))
 	}
 	if !known && !s.roomForNode(m.Group != "") {
@@ -167,12 +168,12 @@ const (
 	limitNodes   = "nodes"
 )
 
-// MaxWorkers limits the live workers of one group from [Level5] on, so that it cannot shut out the nodes of all others.
+// MaxWorkers limits the live workers of one group, so that it cannot shut out the nodes of all others.
 func (d *data) MaxWorkers() int { return (int(d.meta.Policy.MaxNodes) + 1) / 2 }
 
-// hasLiveWorkers reports whether a group has at least that many workers that have not ended. It is false below [Level5].
+// hasLiveWorkers reports whether a group has at least that many workers that have not ended.
 func (s *State) hasLiveWorkers(group string, count int) bool {
-	if group == "" || s.meta.Level < Level5 || s.ActiveNodeCount() < count {
+	if group == "" || s.ActiveNodeCount() < count {
 		return false
 	}
 	for n := range s.Workers(group) {
@@ -183,25 +184,25 @@ func (s *State) hasLiveWorkers(group string, count int) bool {
 	return count <= 0
 }
 
-// roomForNode reports whether a new name can register. At the limit it evicts the ended node with the lowest incarnation. From
-// [Level5] on, ended workers go first, and a worker evicts no agent, which may only be down and would lose its labels and pins.
+// roomForNode reports whether a new name can register. At the limit it evicts the ended node with the lowest incarnation. Ended
+// workers go first, and a worker evicts no agent, which may only be down and would lose its labels and pins.
 //
-// A drain protects a name, since a node that returns should still be drained. From [Level6] on, a worker's drain only makes it the last
+// A drain protects an agent's name, since a node that returns should still be drained. A worker's drain only makes it the last
 // worker to go: autoscaled workers never return, and their names would fill the cluster.
 func (s *State) roomForNode(worker bool) bool {
-	if s.nodes.len() < int(s.meta.Policy.MaxNodes) {
+	undrained := func(n Node) bool { return !n.Draining }
+	switch {
+	case s.nodes.len() < int(s.meta.Policy.MaxNodes):
 		return true
-	}
-	if s.meta.Level >= Level5 && s.evictOldest(func(n Node) bool { return n.Group != "" && !n.Draining }) {
+	case !s.evictsWorkersFirst():
+		return s.evictOldest(undrained)
+	case s.evictOldest(func(n Node) bool { return n.Group != "" && !n.Draining }):
 		return true
-	}
-	if s.meta.Level >= Level6 && s.evictOldest(func(n Node) bool { return n.Group != "" }) {
+	case s.evictsDrainedWorkers() && s.evictOldest(func(n Node) bool { return n.Group != "" }):
 		return true
+	default:
+		return !worker && s.evictOldest(undrained)
 	}
-	if s.meta.Level >= Level5 && worker {
-		return false
-	}
-	return s.evictOldest(func(n Node) bool { return !n.Draining })
 }
 
 // evictOldest evicts the first eligible node that has ended, and reports whether there was one.
@@ -295,10 +296,10 @@ func (s *State) endIncarnation(n Node, status NodeStatus, why endCause, x entryC
 	lost := s.lossOf(n, why)
 	switch {
 	case !s.recordsShardRuns(&n) || !crashed(&n, why):
-	case s.meta.Level >= Level6:
+	case s.recordsLosses():
 		s.recordLoss(&n, why)
 	default:
-		s.recordCrash(n, why)
+		s.replayCrash(n, why)
 	}
 	s.endWarmUpsOn(&n, why, x)
 	if status == NodeStatusExpired {

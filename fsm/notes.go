@@ -22,7 +22,7 @@ func (n Notes) Storable() Notes {
 
 // keepNotes replaces the notes of a shard by those of its final report.
 func (s *State) keepNotes(row Dispatcher, notes Notes) {
-	if s.meta.Level < Level8 {
+	if !s.keepsNotes() {
 		return
 	}
 	if shard, _ := s.Table(row.Table); shard.Notes != notes.Storable() {

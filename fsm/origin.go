@@ -1,7 +1,5 @@
 package fsm
 
-import "slices"
-
 // A sink can lose commits, for example in a failover. A new placement must therefore check that the sink really has everything up
 // to the placement's start position. That check would fail for a table that has not been written yet: its dispatchers have a
 // start position too, which no sink has stored.
@@ -10,17 +8,17 @@ import "slices"
 // has written nothing. A dispatcher beyond it has, and its start order says so (Work.Written), so a sink that lacks the position
 // has lost commits.
 
-// originOf returns the table's origin. Origins are not recorded below level 4, where known is false.
+// originOf returns the table's origin. known is false at a level that records none.
 func (d *data) originOf(feed Changefeed, t Table) (origin Position, known bool) {
 	if t.Origin == (Position{}) {
-		return feed.Start, d.atLevel(Level4)
+		return feed.Start, d.recordsOrigins()
 	}
 	return t.Origin, true
 }
 
 // setOrigin stores a table's origin. Most tables begin at the changefeed's start, which is stored as zero and takes no space.
 func (s *State) setOrigin(feed Changefeed, t Table, origin Position) {
-	if origin == feed.Start || !s.atLevel(Level4) {
+	if origin == feed.Start || !s.recordsOrigins() {
 		origin = Position{}
 	}
 	if origin != t.Origin {
@@ -39,14 +37,5 @@ func (s *State) resetOrigins(feed Changefeed) {
 			}
 		}
 		s.setOrigin(feed, t, lowest)
-	}
-}
-
-// initOrigins estimates the origins at the upgrade to level 4, when the true ones are unknown. The lowest position of a table's
-// dispatchers is never before its true origin. The estimate can therefore miss a loss from before the upgrade, but never reports
-// a false one.
-func (s *State) initOrigins() {
-	for _, feed := range slices.Collect(s.Changefeeds()) {
-		s.resetOrigins(feed)
 	}
 }

@@ -137,7 +137,8 @@ func (s *outsiderSet) list() OutsiderList {
 // setOutsiders stores a changefeed's outsiders.
 func (s *State) setOutsiders(id ChangefeedID, outsiders *outsiderSet) {
 	feed, _ := s.ChangefeedByID(id)
-	if list := outsiders.list(); list != feed.Catalog.Outsiders && s.atLevel(Level5) && HasSlot(feed.Source) {
+	hasIDs := s.identifiesTables() && HasSlot(feed.Source)
+	if list := outsiders.list(); hasIDs && list != feed.Catalog.Outsiders {
 		feed.Catalog.Outsiders = list
 		s.setChangefeed(feed)
 	}

@@ -130,7 +130,7 @@ func (d *data) causeOf(r *PlacementReport, phase Phase) endCause {
 	if len(why.reason) > maxName {
 		why.reason = why.reason[:maxName]
 	}
-	if d.atLevel(Level2) { // truncation may split a character, and the API cannot return invalid UTF-8
+	if d.storesValidUTF8() { // truncation may split a character, and the API cannot return invalid UTF-8
 		why.reason, why.detail = strings.ToValidUTF8(why.reason, ""), strings.ToValidUTF8(why.detail, "")
 	}
 	if why.reason == "" && phase != Stopping {
@@ -138,7 +138,8 @@ func (d *data) causeOf(r *PlacementReport, phase Phase) endCause {
 	}
 	// A node that shuts down reports its stopped placements if its Goodbye is delayed. The dispatchers have not failed.
 	// Neither have the shards of a worker whose lease has lapsed.
-	if (why.reason == EndedByGoodbye || why.reason == EndedByLapse) && !why.fatal && d.atLevel(Level4) {
+	blameless := (why.reason == EndedByGoodbye || why.reason == EndedByLapse) && !why.fatal
+	if blameless && d.forgivesFailures() {
 		why.failure = false
 	}
 	return why
@@ -280,11 +281,11 @@ func (d *data) ranHealthy(row *Dispatcher) bool {
 }
 
 // forgiveFailures is called when a placement leaves the phase Running. It clears the dispatcher's failure count if the placement
-// has run for Policy.HealthyMS. Below level 4 only countFailure clears the count, so a move or a lost node leaves it as it is.
+// has run for Policy.HealthyMS.
 func (s *State) forgiveFailures(row *Dispatcher) {
-	s.creditRun(row)
+	s.replayRun(row)
 	s.recordRun(row)
-	if s.atLevel(Level4) && s.ranHealthy(row) {
+	if s.forgivesFailures() && s.ranHealthy(row) {
 		row.Failures = 0
 	}
 }

@@ -130,7 +130,7 @@ func (s *State) setPolicy(p Policy) Verdict {
 }
 
 func (m *UpdatePolicy) apply(s *State, _ entryContext) Verdict {
-	merged, err := m.merge(s.meta.Policy, s.atLevel(Level4))
+	merged, err := m.merge(s.meta.Policy, s.hasSchedulingPolicy())
 	if err != nil {
 		return malformed(err.Error())
 	}
@@ -141,8 +141,7 @@ func (m *UpdatePolicy) apply(s *State, _ entryContext) Verdict {
 // that resets all of p.Scheduling, which no SetPolicy can do.
 func (m *UpdatePolicy) Merge(p Policy) (*SetPolicy, error) { return m.merge(p, true) }
 
-// merge applies the update to p. It accepts the names of the scheduling settings only if scheduling is set. Below level 4 they
-// must be rejected as unknown, because servers of release 0.2.0 reject them, and all servers must reach the same verdict.
+// merge applies the update to p. It accepts the names of the scheduling settings only if scheduling is set.
 func (m *UpdatePolicy) merge(p Policy, scheduling bool) (*SetPolicy, error) {
 	fields := p.fields()
 	if scheduling {
@@ -203,20 +202,21 @@ func (p *SchedulingPolicy) fields() map[string]any {
 	}
 }
 
-// DispatchersReserved returns the number that MaxDispatchers limits: all dispatchers, including triggers, and from level 2 on
-// those that running splits will add.
+// DispatchersReserved returns the number that MaxDispatchers limits: all dispatchers, including triggers, and those
+// that running splits will add.
 func (d *data) DispatchersReserved() int {
-	if !d.atLevel(Level2) {
+	if !d.limitsAllDispatchers() {
 		return d.DispatcherCount()
 	}
 	return d.DispatcherCount() + d.reserved
 }
 
-// roomForDispatchers checks that more dispatchers fit into MaxDispatchers. From level 2 on, a command that adds none passes even
-// if the limit is already exceeded, so that a merge can reduce the number.
+// roomForDispatchers checks that more dispatchers fit into MaxDispatchers. A command that adds none passes even if
+// the limit is already exceeded, so that a merge can reduce the number.
 func (d *data) roomForDispatchers(more int) Verdict {
 	need, limit := uint64(d.DispatchersReserved()+more), d.meta.Policy.MaxDispatchers
-	if need > limit && (more > 0 || !d.atLevel(Level2)) {
+	exempt := more <= 0 && d.limitsAllDispatchers()
+	if need > limit && !exempt {
 		return rejected(LimitReached, limitFacts("dispatchers", need, limit))
 	}
 	return accepted(Facts{})

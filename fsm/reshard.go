@@ -13,7 +13,7 @@ import (
 //   - A Merge can make several shards, as when two of a count of 32 become three of 48.
 //   - The operator can begin with a warm-up (warm_up.go). The new dispatchers then need their ids before they exist, so those are issued
 //     at admission.
-//   - From level 6 on, a source may be parked, and that of a Split may be absent, so that a resize can be undone while its shards fail.
+//   - A source may be parked, and that of a Split may be absent, so that a resize can be undone while its shards fail.
 
 // Reshard replaces shards of a group by the shards of another count that have the same keys. It admits a Split for one shard, and a
 // Merge for several.
@@ -50,7 +50,8 @@ func (m *Reshard) apply(s *State, x entryContext) Verdict {
 		return v
 	}
 	a := admissionArgs{reshard: m, group: &group}
-	if len(rows) == 1 && (rows[0].Phase != Absent || !s.guardsWarmUps()) { // an absent shard is admitted like the source of a merge
+	likeMergeSource := rows[0].Phase == Absent && s.replacesStoppedShards() // only a merge admits an absent shard
+	if len(rows) == 1 && !likeMergeSource {
 		return s.admit(rows[0], RequestSplit, a, x)
 	}
 	for _, row := range rows {
@@ -75,7 +76,8 @@ func (m *Reshard) resolve(s *State) (group Changefeed, rows []Dispatcher, v Verd
 		if s.feedOf(row) != uint64(group.ID) || group.Group.Kind != GroupCounted {
 			return group, nil, malformed("only shards of one group with a count can be split or merged")
 		}
-		if v := s.checkFeedOf(row, RequestMove); !v.OK() && (v.Reason != ShardParked || !s.guardsWarmUps()) {
+		v := s.checkFeedOf(row, RequestMove)
+		if onlyParked := v.Reason == ShardParked && s.replacesStoppedShards(); !v.OK() && !onlyParked {
 			return group, nil, v
 		}
 	}
@@ -206,7 +208,7 @@ func (s *State) completeReshard(rows []Dispatcher, op Operator, x entryContext) 
 	s.noteResharded(group.ID, &op)
 	isDetour := op.Superseded || group.Resizing.Left > 0 && op.Count != group.Resizing.Count
 	made := s.replaceShards(&group, rows, op.Count, op.Children, x)
-	if isDetour && s.guardsWarmUps() {
+	if isDetour && s.finishesSupersededSteps() {
 		group.Resizing.Left = s.shardsLeft(&group)
 	}
 	s.setChangefeed(group)

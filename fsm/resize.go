@@ -141,7 +141,7 @@ func (s *State) beginResize(group *Changefeed, count uint32, x entryContext) Ver
 	return accepted(Facts{})
 }
 
-// supersedeSteps cancels the splits and merges that lead to another count than the group's. From level 6 on, one that is stopping its
+// supersedeSteps cancels the splits and merges that lead to another count than the group's. One that is stopping its
 // shards finishes instead: its new shards are warm, whereas the old ones would have to load again. That needs a group so small that no
 // later step can exceed the limit.
 func (s *State) supersedeSteps(group *Changefeed, x entryContext) {
@@ -149,7 +149,8 @@ func (s *State) supersedeSteps(group *Changefeed, x entryContext) {
 	for _, op := range slices.Collect(s.Operators()) {
 		if op.IsReshard() && op.Changefeed == group.Name && op.Count != count && !op.Aborting {
 			toReplace += len(op.Children)
-			if s.guardsWarmUps() && !op.Warming && !group.stopped() && max(toReplace, int(count)) <= maxSpans {
+			isStopping, fitsOneStep := !op.Warming && !group.stopped(), max(toReplace, int(count)) <= maxSpans
+			if isStopping && fitsOneStep && s.finishesSupersededSteps() {
 				op.Superseded = true
 				s.setOperator(op)
 				continue

@@ -10,10 +10,9 @@ import (
 // maxEvictions bounds the rows evicted in one pass, and so the latency of a command.
 const maxEvictions = 4
 
-// evictions returns the number of rows to evict after one was added. Level 1 evicts at most one, and so never shrinks to a
-// lowered limit.
+// evictions returns the number of rows to evict after one was added.
 func (d *data) evictions(have int, keep uint32) int {
-	if !d.atLevel(Level2) {
+	if !d.evictsDownToLimits() {
 		return min(have-int(keep), 1)
 	}
 	return min(have-int(keep), maxEvictions)
@@ -101,13 +100,12 @@ func (s *State) evictBarriers() {
 	}
 }
 
-// oldestEvictable finds the next barrier record to evict, skipping those that a dispatcher may still report. Level 1 considers
-// only the oldest record, so there one paused changefeed can stop the eviction for all changefeeds.
+// oldestEvictable finds the next barrier record to evict, skipping those that a dispatcher may still report.
 func (s *State) oldestEvictable() (uint64, BarrierKey, bool) {
 	for seq, key := range tree.From(&s.barriersByEnd, s.neededBelow) {
 		feed, found := s.ChangefeedByID(key.Changefeed)
 		needed := found && feed.Run == key.Run && feed.Watermark.Less(key.At)
-		if !needed || !s.atLevel(Level2) {
+		if !needed || !s.evictsDownToLimits() {
 			return seq, key, !needed
 		}
 		s.neededBelow = seq + 1 // the next search starts here, instead of skipping the same records again

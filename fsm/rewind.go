@@ -2,10 +2,7 @@ package fsm
 
 import (
 	"iter"
-	"slices"
 	"strings"
-
-	"github.com/weir-project/weir/fsm/internal/tree"
 )
 
 // A rewind moves a stopped changefeed back to an earlier position, for example after its sink was restored from a backup. The
@@ -25,8 +22,7 @@ import (
 // which schema a restored sink has.
 //
 // CheckRewind finds these changes among the open barriers and the records of ended ones. Records are evicted, so the changefeed's
-// RewindFloor remembers the newest irreversible change among the evicted ones. Level 1 did not maintain the floor, and the
-// upgrade to level 2 has to estimate it (estimateRewindFloor).
+// RewindFloor remembers the newest irreversible change among the evicted ones.
 
 // CheckRewind rejects a forced resume from a position before an irreversible schema change. It accepts every other resume,
 // including those that Apply rejects for another reason. Apply calls it from level 2 on. At level 1 the leader calls it before
@@ -37,7 +33,7 @@ func (d *data) CheckRewind(m *ResumeChangefeed) Verdict {
 		return accepted(Facts{})
 	}
 	f := Facts{Changefeed: feed.Name, ChangefeedID: feed.ID, At: feed.RewindFloor}
-	if !d.atLevel(Level2) {
+	if !d.guardsRewinds() {
 		f.At = d.estimateRewindFloor(feed)
 	}
 	for _, barriers := range []iter.Seq[Barrier]{d.recordsOf(feed.ID), d.Barriers(feed.ID)} {
@@ -115,37 +111,8 @@ func (d *data) recordsOf(feed ChangefeedID) iter.Seq[Barrier] {
 // rewind floor to the barrier's position, so that CheckRewind still finds it.
 func (s *State) raiseRewindFloor(key BarrierKey) {
 	b, _ := s.BarrierRecord(key)
-	if feed, ok := s.ChangefeedByID(key.Changefeed); ok && s.atLevel(Level2) && b.irreversible() {
+	if feed, ok := s.ChangefeedByID(key.Changefeed); ok && s.guardsRewinds() && b.irreversible() {
 		feed.RewindFloor = key.At // setChangefeed never lowers it
 		s.setChangefeed(feed)
 	}
-}
-
-// initRewindFloors accounts for the records that were evicted before the upgrade to level 2.
-func (s *State) initRewindFloors() {
-	for _, feed := range slices.Collect(s.Changefeeds()) {
-		feed.RewindFloor = s.estimateRewindFloor(feed)
-		s.setChangefeed(feed)
-	}
-}
-
-// estimateRewindFloor returns a position that no evicted barrier of the current run lies above. Level 1 keeps no trace of the
-// records that it evicts, so the estimate rests on how it evicts them: only when the retention limit is reached, in the order in
-// which the barriers ended, and only at or below the watermark. An irreversible barrier was also granted a write permission, so
-// it is not above feed.Granted.
-func (d *data) estimateRewindFloor(feed Changefeed) Position {
-	_, key, _ := tree.Min(&d.barriersByEnd)
-	oldest, _ := d.BarrierRecord(key)
-	full := d.endedBarriers.len() >= int(min(d.meta.Policy.KeepBarriers, DefaultPolicy().KeepBarriers))
-	if !full || oldest.EndedAt < feed.CreatedAt {
-		return Position{}
-	}
-	bounds := []Position{feed.Watermark, feed.Granted}
-	for b := range d.recordsOf(feed.ID) {
-		// Every barrier above this sync point ended after the oldest record did, and so is retained.
-		if b.Key.Run == feed.Run && b.Key.At.Stage == StageSyncPoint && b.WrittenAt > oldest.EndedAt {
-			bounds = append(bounds, b.Key.At)
-		}
-	}
-	return slices.MinFunc(bounds, Position.Compare)
 }

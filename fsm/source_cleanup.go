@@ -9,7 +9,7 @@ import (
 // retains WAL until the source's disk is full. Agents create and drop slots outside the log, and they or the leader may crash at
 // any point.
 //
-// From level 3 on, the changefeed's row therefore exists for longer than its slot. The row is created before an agent creates the
+// The changefeed's row therefore exists for longer than its slot. The row is created before an agent creates the
 // slot, and is deleted only after an agent has dropped it. A new leader can thus always find the slots that need cleaning up:
 //
 //	ReserveChangefeed -> creating -> CommitChangefeed -> running -> RemoveChangefeed -> removing -> CleanupDone
@@ -47,7 +47,7 @@ func (f *Changefeed) rememberSource(next string) {
 }
 
 func (d *data) needsCleanup(feed Changefeed) bool {
-	return d.atLevel(Level3) && !feed.Cleanup.KeepSlot && len(feed.SlotSources()) > 0
+	return d.cleansUpSources() && !feed.Cleanup.KeepSlot && len(feed.SlotSources()) > 0
 }
 
 // AwaitsCleanup reports whether only the slot is left of a removed changefeed.

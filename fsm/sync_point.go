@@ -39,7 +39,7 @@ func (f *Changefeed) hasKey(at Position) bool {
 // until the watermark has passed it, and is told to pass. A dispatcher that is already blocked needs a pass order, though, and
 // only an open barrier produces one. The sync point therefore stays open while any participant is blocked at it.
 func (d *data) endsWithoutLatecomers(b Barrier, sum tally) bool {
-	return d.atLevel(Level4) && b.Result == BarrierSkipped && sum.blocked == 0
+	return d.endsSkippedSyncPoints() && b.Result == BarrierSkipped && sum.blocked == 0
 }
 
 // endSyncPoints ends the open sync points before the interval changes, because no dispatcher will block at their positions again.

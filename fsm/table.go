@@ -5,7 +5,7 @@ import (
 )
 
 func (m *AddTables) apply(s *State, x entryContext) Verdict {
-	addsPatterns := m.Scope != Scope{} && s.meta.Level >= Level8 // for later tables, if the changefeed has all that match now
+	addsPatterns := m.Scope != Scope{} && s.takesOnlyNamedTables() // for later tables, if the changefeed has all that match now
 	if (len(m.Tables) == 0 && !addsPatterns) || !m.Start.Valid() {
 		return malformed("no table is named, or the start position has no such stage")
 	}
@@ -50,7 +50,7 @@ func (m *AddTables) apply(s *State, x entryContext) Verdict {
 // also checks that the new dispatchers and triggers fit the limit.
 func (s *State) checkTables(sink string, specs []TableSpec, triggers int) Verdict {
 	more := 0
-	if s.atLevel(Level2) {
+	if s.limitsAllDispatchers() {
 		more = triggers
 	}
 	seen := make(map[TableRef]bool, len(specs))
@@ -120,7 +120,7 @@ func (s *State) addTable(feed Changefeed, spec tableLayout, start Position, x en
 	s.meta.LastTable++
 	t := Table{ID: s.meta.LastTable, Changefeed: feed.ID, Schema: spec.Schema, Name: spec.Name, CreatedAt: x.index}
 	// A changefeed's first tables are created before its trigger. Every barrier concerns them, so they need no start position.
-	if s.atLevel(Level4) && feed.Trigger != 0 {
+	if s.recordsTableStarts() && feed.Trigger != 0 {
 		t.Start = start
 	}
 	s.setTable(t)

@@ -7,8 +7,7 @@ import "slices"
 // they belong to an earlier table of that name, so they must change neither the table nor its replica.
 //
 // The table's start position decides: a barrier at or before it does not concern the table. The table does not participate in
-// such a barrier, is neither dropped nor renamed by it, and is listed as spared in the write order. Below level 4, Table.Start is
-// zero, so every barrier concerns the tables that it names.
+// such a barrier, is neither dropped nor renamed by it, and is listed as spared in the write order.
 
 // startsAfter reports whether the table's replication begins beyond the barrier.
 func (t *Table) startsAfter(key BarrierKey) bool { return !t.Start.Less(key.At) }
@@ -60,7 +59,7 @@ func (b *Barrier) mayBeInFlight() bool {
 // tables existed and cannot be recalled, so the write could empty a replica after its copy. New patterns are
 // rejected too if they could bring in a table that the order has left out.
 func (s *State) checkNoWriteInFlight(feed Changefeed, m *AddTables) Verdict {
-	if !s.atLevel(Level4) {
+	if !s.recordsTableStarts() {
 		return accepted(Facts{})
 	}
 	added := firstOfEachGroup(feed, m.Tables)

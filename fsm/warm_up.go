@@ -16,7 +16,7 @@ import (
 // and the shard keeps running where it is.
 //
 // A split or a merge of shards has the same phase. It lasts until the destinations of all its new shards are warm, and needs no
-// HandOver. Below level 6 a move needs none either, and the deadline counts as "warm". From that level on, see warm_up_failures.go.
+// HandOver. For a warm-up that fails or misses its deadline, see warm_up_failures.go.
 //
 // The destination's order is derived from the operator, and lasts until the start order replaces it. No order ends a warm-up: a worker
 // discards its state when the order is no longer repeated.
@@ -61,12 +61,7 @@ func (s *State) beginWarmUpOfChildren(op *Operator, sources []Dispatcher) bool {
 	return op.Warming
 }
 
-// guardsWarmUps reports whether the rules of level 6 apply to moves and resizes. As in lossOf, the recorded level decides, so that
-// scenario files of earlier releases keep their output.
-func (d *data) guardsWarmUps() bool { return d.meta.Level >= Level6 }
-
-// isAboutWarmUp reports whether the report's epoch is the id of an operator. The two come from one sequence, so they cannot be confused,
-// and the report of a failed warm-up is inert below level 6.
+// isAboutWarmUp reports whether the report's epoch is the id of an operator. The two come from one sequence, so they cannot be confused.
 func (d *data) isAboutWarmUp(r *PlacementReport) bool {
 	if r.What == ReportStartFailed && d.guardsWarmUps() {
 		_, found := d.operators.get(OpID(r.Epoch))

@@ -9,7 +9,7 @@ import (
 	"github.com/weir-project/weir/fsm/internal/wire"
 )
 
-// From [Level6] on, a warm-up that does not succeed ends its operator, and the old shards keep running. The cause may lie with the
+// A warm-up that does not succeed ends its operator, and the old shards keep running. The cause may lie with the
 // destination or with the work, so the failure is recorded for both. A record lasts until its subject succeeds or is gone. No decision
 // of Apply depends on the records: the scheduler derives its backoff from them.
 
@@ -127,7 +127,8 @@ func (s *State) failWarmUp(op Operator, matches func(awaitedWarmUp) bool, why en
 // warmUpOverdue handles the deadline of a warming operator. A drain must end, so its moves proceed.
 func (s *State) warmUpOverdue(op Operator, x entryContext) {
 	origin, _ := s.NodeOf(op.FromIncarnation)
-	if !s.guardsWarmUps() || op.Warm || (origin.Draining && !op.IsReshard()) {
+	isDrainMove := origin.Draining && !op.IsReshard()
+	if op.Warm || isDrainMove || !s.guardsWarmUps() {
 		s.endWarmUp(op, x)
 		return
 	}

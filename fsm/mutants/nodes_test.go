@@ -183,8 +183,8 @@ func nodeMutants() []mutant {
 			id: "no-barrier-is-stuck", rules: []string{"deadline", "deadlines"},
 			breaks:   "a barrier has no deadline",
 			file:     "fsm/deadline.go",
-			old:      "if b.StuckAt == 0 && b.DeadlineMS <= s.meta.TimeMS &&",
-			new:      "if b.StuckAt == 0 && b.DeadlineMS == 0 &&",
+			old:      "b.StuckAt == 0 && b.DeadlineMS <= s.meta.TimeMS",
+			new:      "b.StuckAt == 0 && b.DeadlineMS == 0",
 			catchers: []catcher{script("deadlines"), test("TestHazard_ABarrierThatWaitsTooLongIsStuck")},
 		},
 		{

@@ -14,7 +14,7 @@ func resizeMutants() []mutant {
 		},
 		{
 			id: "reshard-in-a-paused-group", breaks: "a pause does not keep a shard from being split",
-			file: reshard, old: "s.checkFeedOf(row, RequestMove); !v.OK() &&", new: "s.checkFeedOf(row, RequestMove); v.Reason == ShardParked &&",
+			file: reshard, old: "!v.OK() && !onlyParked", new: "v.Reason == ShardParked && !onlyParked",
 		},
 		{
 			id: "reshard-against-a-resize", breaks: "a step leads away from the count of a resize",

@@ -23,7 +23,7 @@ func syncPointSkipMutants() []mutant {
 			id: "skipped-sync-point-ends-below-level-4", rules: rules, catchers: []catcher{script("sync_point_skip_level3")},
 			breaks: "a skipped sync point ends earlier than on servers of level 3",
 			file:   file,
-			old:    "return d.atLevel(Level4) && b.Result == BarrierSkipped",
+			old:    "return d.endsSkippedSyncPoints() && b.Result == BarrierSkipped",
 			new:    "return b.Result == BarrierSkipped",
 		},
 	}

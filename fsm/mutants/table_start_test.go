@@ -16,7 +16,7 @@ func tableStartMutants() []mutant {
 			id: "late-table-below-level-4", rules: rules, catchers: []catcher{script("table_start_level3")},
 			breaks: "a table gets a start position that servers of level 3 do not know",
 			file:   "fsm/table.go",
-			old:    "if s.atLevel(Level4) && feed.Trigger != 0 {",
+			old:    "if s.recordsTableStarts() && feed.Trigger != 0 {",
 			new:    "if feed.Trigger != 0 {",
 		},
 		{

@@ -77,11 +77,14 @@ func (d *data) IsolatedShards(group ChangefeedID) iter.Seq2[Table, Dispatcher] {
 	}
 }
 
-// creditRun is called when a running shard is stopped or fails while its worker lives. Short runs add up, so that a shard that
+// replayRun is called when a running shard is stopped or fails while its worker lives. Short runs add up, so that a shard that
 // restarts after rare errors is cleared too.
-func (s *State) creditRun(row *Dispatcher) {
+func (s *State) replayRun(row *Dispatcher) {
+	if s.recordsLosses() || row.Phase != Running {
+		return
+	}
 	n, _ := s.NodeOf(row.Incarnation)
-	if row.Phase != Running || n.Group == "" || s.meta.Level != Level5 || n.Status == NodeStatusExpired || n.Status == NodeStatusExited {
+	if lost := n.Status == NodeStatusExpired || n.Status == NodeStatusExited; lost || !s.recordsShardRuns(&n) {
 		return
 	}
 	t, _ := s.Table(row.Table)

@@ -113,8 +113,8 @@ func (d *data) justLostWorker(group ChangefeedID, n *Node, why endCause) bool {
 	return lost
 }
 
-// recordCrash is called for a live worker that has expired or exited, before its placements end.
-func (s *State) recordCrash(n Node, why endCause) {
+// replayCrash is called for a live worker that has expired or exited, before its placements end.
+func (s *State) replayCrash(n Node, why endCause) {
 	undetectedMS, slackMS := s.undetectedMS(&n, why)
 	group, exists := s.Group(n.Group)
 	nowMS := s.meta.TimeMS
