@@ -62,7 +62,8 @@ func (s *State) applyCommand(c Command, x entryContext) Verdict {
 // as heartbeats, so a command counts only if it was appended in that term, and after the term's BeginTerm.
 func (s *State) precheck(e Entry, p *Proposal) Verdict {
 	_, begins := p.Command.(*BeginTerm)
-	if p.Term != e.Term || (!begins && p.Term != s.meta.Term) {
+	termHasBegun := begins || p.Term == s.meta.Term
+	if p.Term != e.Term || !termHasBegun {
 		return Verdict{Reason: StaleTerm, Facts: Facts{Term: s.meta.Term, Server: s.meta.Leader}}
 	}
 	if p.Level > s.meta.Level {

@@ -132,7 +132,9 @@ func (s *State) applyByName(feed Changefeed, b Barrier, x entryContext) (notes [
 // renamedTables returns the tables that a barrier renames and that have something to keep, with their new names.
 func (s *State) renamedTables(feed Changefeed, b Barrier) (renamed []Table) {
 	for _, r := range b.Spec.Rename {
-		if t, ok := s.tableAt(feed, r.From, b.Key); ok && (t.Difference.At != 0 || t.Identity != Identity{}) {
+		t, ok := s.tableAt(feed, r.From, b.Key)
+		hasAnythingToKeep := t.Difference.At != 0 || t.Identity != Identity{}
+		if ok && hasAnythingToKeep {
 			t.Schema, t.Name = r.To.Schema, r.To.Name
 			renamed = append(renamed, t)
 		}

@@ -172,7 +172,8 @@ func (s *State) applyAllReport(inc Incarnation, r *checkedReport, x entryContext
 // barrier (see followsChain) and are therefore sent separately.
 func (d *data) answerAll(inc Incarnation, r *BarrierReport, answerOne func(Pair) Reason) Reason {
 	feed, ok := d.ChangefeedByID(r.Key.Changefeed)
-	if !ok || (r.What != BarrierReportWaiting && r.What != BarrierReportPassed) {
+	appliesToSets := r.What == BarrierReportWaiting || r.What == BarrierReportPassed
+	if !ok || !appliesToSets {
 		return BarrierForget
 	}
 	if d.runningSets.get(feed.ID, inc).hash != r.SetHash {
@@ -224,13 +225,15 @@ func (d *data) answerWaiting(feed Changefeed, row Dispatcher, r *checkedReport) 
 		return BarrierPass
 	}
 	b, open := d.Barrier(key)
-	if _, known := d.knownBarrier(key); (known && !open) || !feed.Watermark.Less(key.At) {
+	_, known := d.knownBarrier(key)
+	if ended := known && !open; ended || !feed.Watermark.Less(key.At) {
 		return BarrierPass
 	}
 	if answer := d.validateWaiting(feed, row, r, b, open); answer != Accepted {
 		return answer
 	}
-	if open && row.Waits && row.Position == key.Before() {
+	alreadyBlocked := row.Waits && row.Position == key.Before()
+	if open && alreadyBlocked {
 		return ReportInert
 	}
 	return ReportCounted

@@ -22,7 +22,8 @@ func (m *CreateChangefeed) admissible(s *State, reservation ChangefeedID) Verdic
 	if v := s.checkPlacementRules(m.Placement); !v.OK() {
 		return v
 	}
-	if old, ok := s.ChangefeedOrGroup(m.Name); ok && (old.ID != reservation || old.Status != ChangefeedIsCreating) {
+	old, exists := s.ChangefeedOrGroup(m.Name)
+	if isOwnReservation := old.ID == reservation && old.Status == ChangefeedIsCreating; exists && !isOwnReservation {
 		return nameTaken(old)
 	}
 	return s.checkTables(m.Sink, m.Tables, 1)
@@ -154,6 +155,7 @@ func (s *State) stopForPause(row Dispatcher, reason string, x entryContext) bool
 	if op.Warming {
 		s.abandonWarmUp(op, OpCanceled, endCause{reason: reason, detail: prefixed("by ", x.by)}, x)
 	}
+	stopsForGood := op.Aborting || op.Kind == OpRemove || op.Kind == OpStop
 	switch {
 	case row.Phase == Running:
 		op = s.newOperator(s.describe(Operator{Kind: OpStop, Epoch: row.Epoch}, row), x)
@@ -161,7 +163,7 @@ func (s *State) stopForPause(row Dispatcher, reason string, x entryContext) bool
 		s.setOperator(op)
 		s.setPhase(row, Stopping, x)
 		return true
-	case inSlot && !op.Aborting && op.Kind != OpRemove && op.Kind != OpStop:
+	case inSlot && !stopsForGood:
 		s.abort(op, OpCanceled, endCause{reason: reason, detail: prefixed("by ", x.by)}, x)
 		return true
 	default:

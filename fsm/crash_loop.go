@@ -101,7 +101,8 @@ func (s *State) inCrashLoop(row Dispatcher, feed Changefeed, n Node, why endCaus
 	}
 	losses, lastPlacedAt := 0, uint64(0)
 	for r := range s.History(row.ID) {
-		if r.Lost() && r.EndedAt > feed.StatusAt && s.meta.TimeMS-r.EndedMS < crashMemoryMS {
+		recent := r.EndedAt > feed.StatusAt && s.meta.TimeMS-r.EndedMS < crashMemoryMS
+		if r.Lost() && recent {
 			losses++
 			lastPlacedAt = r.PlacedAt
 		}

@@ -38,7 +38,8 @@ func (c Cursors) With(newer Cursors) Cursors {
 	var names, words []string
 	for word := range strings.FieldsSeq(string(newer + " " + c)) {
 		name, origin, _ := strings.Cut(word, "=")
-		if len(words) < MaxCursors && isCursorWord(name, maxCursorName) && isCursorWord(origin, maxCursorOrigin) && !slices.Contains(names, name) {
+		wellFormed := isCursorWord(name, maxCursorName) && isCursorWord(origin, maxCursorOrigin)
+		if wellFormed && len(words) < MaxCursors && !slices.Contains(names, name) {
 			names, words = append(names, name), append(words, word)
 		}
 	}

@@ -84,7 +84,9 @@ func (m *ReportExit) apply(s *State, x entryContext) Verdict {
 	if v := s.RequireLevel(Level6); m.hasEvidence() && !v.OK() {
 		return v
 	}
-	if r, ok := s.stragglers.get(m.Exit.Incarnation); ok && r.Node == m.Node && m.BootID != "" && m.BootID == r.BootID {
+	r, isStraggler := s.stragglers.get(m.Exit.Incarnation)
+	sameProcess := r.Node == m.Node && m.BootID != "" && m.BootID == r.BootID
+	if isStraggler && sameProcess {
 		return s.forgetStraggler(r)
 	}
 	n, v := s.currentNode(m.Node, m.Exit.Incarnation)

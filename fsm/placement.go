@@ -114,7 +114,9 @@ func (s *State) stoppedAt(row Dispatcher, reported Position) Position {
 	if s.barriers.len() > 0 {
 		t, _ := s.Table(row.Table)
 		for _, key := range s.barriersConcerning(t) {
-			if b, _ := s.Barrier(key); b.Status != BarrierPassing && row.Position.Less(b.Key.At) && b.Key.Before().Less(reported) {
+			b, _ := s.Barrier(key)
+			crosses := row.Position.Less(b.Key.At) && b.Key.Before().Less(reported)
+			if crosses && b.Status != BarrierPassing {
 				reported = b.Key.Before()
 				break
 			}
@@ -216,7 +218,9 @@ func (s *State) endedUnordered(row Dispatcher, why endCause, x entryContext) {
 // ordered stop does not trigger that limit. A group never fails; see group_failures.go.
 func (s *State) maybeFailFeed(row Dispatcher, ordered bool, why endCause, x entryContext) {
 	after := s.meta.Policy.FailAfter
-	if row.Leaving || !why.failure || (!why.fatal && (ordered || after == 0 || row.Failures < after)) {
+	failsTooOften := !ordered && after != 0 && row.Failures >= after
+	hopeless := why.failure && (why.fatal || failsTooOften)
+	if row.Leaving || !hopeless {
 		return
 	}
 	if why.crashed != "" {

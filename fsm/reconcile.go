@@ -36,10 +36,17 @@ type TableBinding struct {
 // reconciled returns the changefeed that a reconciliation has examined, unless it was removed or rewound since.
 func (s *State) reconciled(id ChangefeedID, run uint64) (Changefeed, Verdict) {
 	feed, ok := s.ChangefeedByID(id)
-	if !ok || feed.Run != run || !HasSlot(feed.Source) || feed.Status == ChangefeedIsRemoving || feed.Status == ChangefeedIsCreating {
+	exists := ok && feed.Status != ChangefeedIsRemoving && feed.Status != ChangefeedIsCreating
+	if !exists || feed.Run != run || !HasSlot(feed.Source) {
 		return feed, rejected(UnknownChangefeed, Facts{ChangefeedID: id})
 	}
 	return feed, accepted(feedFacts(feed))
+}
+
+// liveTable returns a table if the changefeed replicates it.
+func (d *data) liveTable(feed ChangefeedID, id TableID) (Table, bool) {
+	t, ok := d.Table(id)
+	return t, ok && t.Changefeed == feed && t.isLive()
 }
 
 func (m *ReconcileTables) apply(s *State, x entryContext) Verdict {
@@ -59,7 +66,7 @@ func (m *ReconcileTables) apply(s *State, x entryContext) Verdict {
 	outsiders := feed.Catalog.Outsiders.set()
 	bound := m.bind(s, feed, outsiders)
 	for _, id := range m.Displace {
-		if t, ok := s.Table(id); ok && t.Changefeed == feed.ID && t.isLive() && t.Identity.ID != 0 {
+		if t, ok := s.liveTable(feed.ID, id); ok && t.Identity.ID != 0 {
 			t.Identity.Displaced = true
 			s.setIdentity(id, t.Identity)
 		}
@@ -79,7 +86,8 @@ func (m *ReconcileTables) apply(s *State, x entryContext) Verdict {
 		feed.Catalog.RepairedAt = feed.Catalog.RepairedAt.Max(m.AsOf)
 	}
 	feed.Catalog.Origin, feed.Catalog.Outsiders = m.Origin, outsiders.list()
-	feed.Catalog.Surveyed = feed.Catalog.Surveyed || (m.Surveyed && m.Scope == feed.Scope && m.Source == feed.Source)
+	hasCurrentSurvey := m.Surveyed && m.Scope == feed.Scope && m.Source == feed.Source
+	feed.Catalog.Surveyed = feed.Catalog.Surveyed || hasCurrentSurvey
 	s.setChangefeed(feed)
 	return v
 }
@@ -124,7 +132,8 @@ func (m *ReconcileTables) bind(s *State, feed Changefeed, outsiders *outsiderSet
 		}
 	}
 	for _, b := range m.Bind {
-		if t, ok := s.Table(b.Table); ok && t.Changefeed == feed.ID && t.isLive() && t.Identity.ID == 0 && b.ID != 0 && !bound[b.ID] {
+		t, ok := s.liveTable(feed.ID, b.Table)
+		if unbound, isFreeID := ok && t.Identity.ID == 0, b.ID != 0 && !bound[b.ID]; unbound && isFreeID {
 			t.Identity.ID, bound[b.ID] = b.ID, true
 			s.setIdentity(t.ID, t.Identity)
 			outsiders.remove(b.ID, t.name())
@@ -141,8 +150,9 @@ func (m *ReconcileTables) join(s *State, feed Changefeed, outsiders *outsiderSet
 		_, held := s.TableNamed(feed, j.To.Schema, j.To.Name)
 		_, taken := s.otherWriter(feed, j.To)
 		missed := standing == 0 && feed.Catalog.Surveyed && scope.joins(j.To)
+		replicated, selected := bound[j.ID] || held, missed || scope.rejoins(standing, j.To)
 		switch {
-		case bound[j.ID] || held || (!missed && !scope.rejoins(standing, j.To)):
+		case replicated || !selected:
 		case taken:
 			outsiders.put(Outsider{j.ID, LeftOut, j.To})
 		default:
@@ -192,7 +202,7 @@ func (m *RecordStamps) apply(s *State, _ entryContext) Verdict {
 		return malformed("the cursor is longer than 64 KiB, or the position has no such stage")
 	}
 	for _, stamped := range m.Stamps {
-		if t, ok := s.Table(stamped.Table); ok && t.Changefeed == feed.ID && t.isLive() {
+		if t, ok := s.liveTable(feed.ID, stamped.Table); ok {
 			t.Identity.Stamp = stamped.Stamp
 			s.setIdentity(t.ID, t.Identity)
 		}

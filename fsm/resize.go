@@ -44,7 +44,8 @@ type ResizeGroup struct {
 
 func (m *ResizeGroup) apply(s *State, x entryContext) Verdict {
 	group, v := m.admissible(s)
-	if !v.OK() || (m.Count == 0 && m.Auto == group.Resizing.Auto) {
+	changesNothing := m.Count == 0 && m.Auto == group.Resizing.Auto
+	if !v.OK() || changesNothing {
 		return v
 	}
 	if v := s.checkResizable(&group); !v.OK() {
@@ -147,7 +148,8 @@ func (s *State) beginResize(group *Changefeed, count uint32, x entryContext) Ver
 func (s *State) supersedeSteps(group *Changefeed, x entryContext) {
 	count, toReplace := group.Resizing.Count, int(group.Resizing.Left)
 	for _, op := range slices.Collect(s.Operators()) {
-		if op.IsReshard() && op.Changefeed == group.Name && op.Count != count && !op.Aborting {
+		isRunningStep := op.IsReshard() && op.Changefeed == group.Name && !op.Aborting
+		if isRunningStep && op.Count != count {
 			toReplace += len(op.Children)
 			isStopping, fitsOneStep := !op.Warming && !group.stopped(), max(toReplace, int(count)) <= maxSpans
 			if isStopping && fitsOneStep && s.finishesSupersededSteps() {

@@ -6,7 +6,8 @@ import (
 
 func (m *AddTables) apply(s *State, x entryContext) Verdict {
 	addsPatterns := m.Scope != Scope{} && s.takesOnlyNamedTables() // for later tables, if the changefeed has all that match now
-	if (len(m.Tables) == 0 && !addsPatterns) || !m.Start.Valid() {
+	addsNothing := len(m.Tables) == 0 && !addsPatterns
+	if addsNothing || !m.Start.Valid() {
 		return malformed("no table is named, or the start position has no such stage")
 	}
 	feed, v := s.feedNamed(m.Changefeed)

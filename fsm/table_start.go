@@ -39,7 +39,7 @@ func (d *data) laterTables(b Barrier) []TableRef {
 	changed := setOf(b.mayChange())
 	isChanged := func(a tableGroup) bool { return changed[a] }
 	for t := range d.Tables(b.Key.Changefeed) {
-		if !t.Trigger && !t.Dropping && t.startsAfter(b.Key) && slices.ContainsFunc(t.tableGroups(), isChanged) {
+		if t.isLive() && t.startsAfter(b.Key) && slices.ContainsFunc(t.tableGroups(), isChanged) {
 			refs = append(refs, TableRef{t.Schema, t.Name})
 		}
 	}

@@ -73,10 +73,10 @@ func (d *data) isAboutWarmUp(r *PlacementReport) bool {
 // answerWarm returns the answer to a report about a warm-up.
 func (d *data) answerWarm(inc Incarnation, r *PlacementReport) Reason {
 	op, _ := d.operators.get(OpID(r.Epoch))
-	if op.Warming && op.ToIncarnation == inc && op.Dispatcher == r.Dispatcher && !op.Warm {
-		return ReportCounted
-	}
-	if i := op.childIndex(r.Dispatcher); op.Warming && i >= 0 && op.Children[i].Warming && op.Targets[i].Incarnation == inc {
+	i := op.childIndex(r.Dispatcher)
+	awaitsMove := op.ToIncarnation == inc && op.Dispatcher == r.Dispatcher && !op.Warm
+	awaitsChild := i >= 0 && op.Children[i].Warming && op.Targets[i].Incarnation == inc
+	if op.Warming && (awaitsMove || awaitsChild) {
 		return ReportCounted
 	}
 	return ReportInert

@@ -215,8 +215,8 @@ func nodeMutants() []mutant {
 			id: "old-term", rules: []string{"terms", "B08"},
 			breaks: "a deposed leader's proposal takes effect",
 			file:   "fsm/apply.go",
-			old:    "if p.Term != e.Term || (!begins && p.Term != s.meta.Term) {",
-			new:    "if !begins && p.Term > e.Term {",
+			old:    "if p.Term != e.Term || !termHasBegun {",
+			new:    "if !termHasBegun && p.Term > e.Term {",
 			catchers: []catcher{
 				test("TestField_B01"), script("terms"), test("TestHazard_ALateRetryIsRejectedNotRepeated"),
 				test("TestHazard_StaleTermDoesNotConsumeTheRequestID"), test("TestHazard_AnIDWithAnotherBodyIsRejected"),

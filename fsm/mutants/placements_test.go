@@ -84,8 +84,8 @@ func placementMutants() []mutant {
 			id: "stop-past-a-barrier", rules: []string{"lost-participant", "passed-barrier", "invariant 11", "invariant 14"},
 			breaks: "a stop report advances a span past an unwritten barrier",
 			file:   file,
-			old:    "&& b.Key.Before().Less(reported) {",
-			new:    "&& b.Key.Before().Less(row.Position) {",
+			old:    "&& b.Key.Before().Less(reported)",
+			new:    "&& b.Key.Before().Less(row.Position)",
 			catchers: []catcher{
 				test("TestField_B40"), test("TestHazard_AParticipantThatIsLostStartsAtTheBarrier"),
 				test("TestHazard_DispatcherPastTheBarrierCountsAsPassed"),
@@ -146,8 +146,8 @@ func placementMutants() []mutant {
 			id: "failing-changefeed-retried", rules: []string{"failed changefeed"},
 			breaks:   "a failing changefeed is retried forever",
 			file:     file,
-			old:      "(!why.fatal && (ordered || after == 0 || row.Failures < after)) {",
-			new:      "ordered || after == 0 || row.Failures < after {",
+			old:      "(why.fatal || failsTooOften)",
+			new:      "failsTooOften",
 			catchers: []catcher{script("failing")},
 		},
 		{

@@ -34,7 +34,7 @@ func resizeMutants() []mutant {
 		},
 		{
 			id: "resize-leaves-other-steps", breaks: "a split toward another count completes during a resize",
-			file: resize, old: "op.Count != count && !op.Aborting {", new: "op.Count != count && op.Aborting {",
+			file: resize, old: "op.Changefeed == group.Name && !op.Aborting", new: "op.Changefeed == group.Name && op.Aborting",
 		},
 		{
 			id: "resize-replaces-running-shards", breaks: "shards are replaced at once although they can still write",
@@ -46,7 +46,7 @@ func resizeMutants() []mutant {
 		},
 		{
 			id: "anyone-warms-a-new-shard", breaks: "a report counts for a shard that goes to another worker",
-			file: warmUp, old: "op.Targets[i].Incarnation == inc {", new: "op.Targets[i].Incarnation >= inc {",
+			file: warmUp, old: "op.Targets[i].Incarnation == inc", new: "op.Targets[i].Incarnation >= inc",
 		},
 		{
 			id: "merge-takes-back-a-removal", breaks: "a warming merge frees the slot that a removal has taken",

@@ -10,7 +10,7 @@ func warmUpMutants() []mutant {
 		},
 		{
 			id: "anyone-ends-a-warm-up", breaks: "another node's report stops the origin",
-			file: file, old: "op.Warming && op.ToIncarnation == inc &&", new: "op.Warming && op.ToIncarnation >= inc &&",
+			file: file, old: "op.ToIncarnation == inc &&", new: "op.ToIncarnation >= inc &&",
 		},
 		{
 			id: "warm-up-stops-for-a-fenced-node", breaks: "the origin stops although the destination cannot take over",

@@ -71,8 +71,8 @@ func workMutants() []mutant {
 			id: "pause-misses-operators", rules: []string{"pause-resume", "pause"},
 			breaks:   "a pause lets running operators continue",
 			file:     changefeed,
-			old:      "case inSlot && !op.Aborting && op.Kind != OpRemove && op.Kind != OpStop:",
-			new:      "case inSlot && !op.Aborting && op.Kind == OpMove:",
+			old:      "op.Aborting || op.Kind == OpRemove || op.Kind == OpStop",
+			new:      "op.Aborting || op.Kind != OpMove",
 			catchers: []catcher{script("pause"), invariant("a paused changefeed runs nothing")},
 		},
 		{
