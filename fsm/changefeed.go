@@ -225,7 +225,7 @@ func (m *ResumeChangefeed) apply(s *State, x entryContext) Verdict {
 		if v := s.checkAllStopped(feed); !v.OK() {
 			return v
 		}
-		if v := s.CheckRewind(m); !v.OK() && s.guardsRewinds() {
+		if v := s.checkRewind(feed, m.From); !v.OK() && s.guardsRewinds() {
 			return v
 		}
 		feed = s.rewind(feed, m.From, x)

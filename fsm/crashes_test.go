@@ -119,14 +119,6 @@ func TestALongerRunClearsAShard(t *testing.T) {
 		}
 		require.Zero(t, c.crashes("a"))
 	})
-	t.Run("only on a worker that is alive", func(t *testing.T) {
-		c := isolate(t)
-		c.start("jobs/w", "a")
-		c.pass(4)
-		table, row := c.shard("a")
-		require.Zero(t, c.s.CrashesInDoubt(&table, &row, true))
-		require.True(t, c.s.CrashesInDoubt(&table, &row, false).Isolated())
-	})
 	t.Run("not the wait of two leaders", func(t *testing.T) {
 		c := isolate(t)
 		c.start("jobs/w")

@@ -53,17 +53,7 @@ func (c ShardCrashes) Isolated() bool {
 // Prompt reports whether the crashes came right after the shard's start.
 func (c ShardCrashes) Prompt() bool { return c.RanMS <= promptCrashMS }
 
-// CrashesInDoubt returns a shard's crashes, unless its current placement has cleared it. A placement on a worker that may be dead
-// proves nothing, so the caller says whether the worker is known to be alive.
-func (d *data) CrashesInDoubt(shard *Table, row *Dispatcher, workerAlive bool) ShardCrashes {
-	if workerAlive && d.ranMS(row) >= shard.Crashes.ProofMS {
-		return ShardCrashes{}
-	}
-	return shard.Crashes
-}
-
-// IsolatedShards yields the group's shards whose record says that they are isolated, oldest first. Some may have been cleared
-// since; see CrashesInDoubt.
+// IsolatedShards yields the group's shards whose record says that they are isolated, oldest first.
 func (d *data) IsolatedShards(group ChangefeedID) iter.Seq2[Table, Dispatcher] {
 	return func(yield func(Table, Dispatcher) bool) {
 		for id := range d.isolated.of(uint64(group)) {

@@ -39,8 +39,8 @@ type WorkerCrashes struct {
 	Last NodeName
 }
 
-// OutliveMS returns the age at which a worker has outlived those that keep crashing, or zero if none do.
-func (c *WorkerCrashes) OutliveMS(nowMS uint64) uint64 {
+// outliveMS returns the age at which a worker has outlived those that keep crashing, or zero if none do.
+func (c *WorkerCrashes) outliveMS(nowMS uint64) uint64 {
 	if c.Count < 2 || (c.Count == 2 && c.LifeMS > shortLifeMS) || nowMS-c.LastMS > workerCrashMemoryMS {
 		return 0
 	}
@@ -49,31 +49,26 @@ func (c *WorkerCrashes) OutliveMS(nowMS uint64) uint64 {
 
 func (c *WorkerCrashes) longestLifeMS() uint64 { return c.LifeMS + c.LifeMS/2 + outliveMarginMS }
 
-// DoomedMS is OutliveMS if workers have repeatedly crashed even without shards, and otherwise zero. The death of a younger worker
+// DoomedMS is outliveMS if workers have repeatedly crashed even without shards, and otherwise zero. The death of a younger worker
 // then says nothing about its shards.
 func (c *WorkerCrashes) DoomedMS(nowMS uint64) uint64 {
 	if c.Idle < 2 || nowMS-c.IdleMS > 2*c.LifeMS+shortLifeMS {
 		return 0
 	}
-	return c.OutliveMS(nowMS)
+	return c.outliveMS(nowMS)
 }
 
 // UsualEndMS returns the age by which the workers crash, if they keep doing so at about the same age, and otherwise zero. That
 // suggests a bad release, but does not prove it: a shard that is given to each new worker at the same age has the same effect.
 func (c *WorkerCrashes) UsualEndMS(nowMS uint64) uint64 {
-	if c.Alike < 2 || c.OutliveMS(nowMS) == 0 {
+	if c.Alike < 2 || c.outliveMS(nowMS) == 0 {
 		return 0
 	}
 	return c.TypicalMS + toleranceMS(c.TypicalMS)
 }
 
-// LastWasUsual reports whether the latest crash came at the usual age. Any other would have halved Alike.
-func (c *WorkerCrashes) LastWasUsual(nowMS uint64) bool {
-	return c.Alike > maxAlike/2 && c.UsualEndMS(nowMS) > 0
-}
-
-// IsEarly reports whether a worker that crashes at the given age has lived clearly less long than is typical.
-func (c *WorkerCrashes) IsEarly(ageMS uint64) bool {
+// isEarly reports whether a worker that crashes at the given age has lived clearly less long than is typical.
+func (c *WorkerCrashes) isEarly(ageMS uint64) bool {
 	return ageMS+toleranceMS(c.TypicalMS) < c.TypicalMS
 }
 
@@ -133,7 +128,7 @@ func (s *State) replayCrash(n Node, why endCause) {
 	crash := workerCrash{
 		undetectedMS: undetectedMS, slackMS: slackMS, together: s.justLostWorker(group.ID, &n, why),
 		expired:  why.reason == EndedByExpiry,
-		usualAge: lifeMS < c.UsualEndMS(nowMS) && !c.IsEarly(lifeMS+slackMS),
+		usualAge: lifeMS < c.UsualEndMS(nowMS) && !c.isEarly(lifeMS+slackMS),
 	}
 	explained := lifeMS >= c.DoomedMS(nowMS) && s.blameShards(n, crash)
 	switch {

@@ -12,7 +12,7 @@ import (
 // valid, dispatchers would skip the very changes that they are meant to repeat. A rewind therefore starts a new run. Barrier keys
 // and the sink's records include the run, so everything from the old run is ignored and nothing has to be deleted. The steps are:
 //
-//  1. ResumeChangefeed checks that every dispatcher has stopped, and calls CheckRewind.
+//  1. ResumeChangefeed checks that every dispatcher has stopped, and calls checkRewind.
 //  2. rewind ends the open barriers as void, and moves every table and dispatcher back (see rewindTable).
 //  3. rewind issues the new run, and resets the watermark and the tables' origins.
 //
@@ -21,21 +21,12 @@ import (
 // schema change. Undoing the change instead is not an option: the state machine keeps no earlier table sets, and cannot know
 // which schema a restored sink has.
 //
-// CheckRewind finds these changes among the open barriers and the records of ended ones. Records are evicted, so the changefeed's
+// checkRewind finds these changes among the open barriers and the records of ended ones. Records are evicted, so the changefeed's
 // RewindFloor remembers the newest irreversible change among the evicted ones.
 
-// CheckRewind rejects a forced resume from a position before an irreversible schema change. It accepts every other resume,
-// including those that Apply rejects for another reason. Apply calls it from level 2 on. At level 1 the leader calls it before
-// proposing.
-func (d *data) CheckRewind(m *ResumeChangefeed) Verdict {
-	feed, _ := d.Changefeed(m.Name)
-	if !m.HasFrom || !m.Force || !m.From.Less(feed.Watermark) {
-		return accepted(Facts{})
-	}
+// checkRewind rejects a rewind to a position before an irreversible schema change.
+func (d *data) checkRewind(feed Changefeed, from Position) Verdict {
 	f := Facts{Changefeed: feed.Name, ChangefeedID: feed.ID, At: feed.RewindFloor}
-	if !d.guardsRewinds() {
-		f.At = d.estimateRewindFloor(feed)
-	}
 	for _, barriers := range []iter.Seq[Barrier]{d.recordsOf(feed.ID), d.Barriers(feed.ID)} {
 		for b := range barriers {
 			if b.irreversible() && !b.Key.At.Less(f.At) {
@@ -43,7 +34,7 @@ func (d *data) CheckRewind(m *ResumeChangefeed) Verdict {
 			}
 		}
 	}
-	if m.From.Less(f.At) {
+	if from.Less(f.At) {
 		return rejected(RewindAcrossDDL, f)
 	}
 	return accepted(Facts{})
@@ -108,7 +99,7 @@ func (d *data) recordsOf(feed ChangefeedID) iter.Seq[Barrier] {
 }
 
 // raiseRewindFloor is called before a barrier record is evicted. If the barrier is irreversible, it raises the changefeed's
-// rewind floor to the barrier's position, so that CheckRewind still finds it.
+// rewind floor to the barrier's position, so that checkRewind still finds it.
 func (s *State) raiseRewindFloor(key BarrierKey) {
 	b, _ := s.BarrierRecord(key)
 	if feed, ok := s.ChangefeedByID(key.Changefeed); ok && s.guardsRewinds() && b.irreversible() {
