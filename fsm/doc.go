@@ -1,12 +1,22 @@
-// Package fsm is Weir's replicated state machine. It holds the scheduling state and the rules that change it.
+// Package fsm is Weir's replicated state machine. It decides which node owns each piece of work.
 //
-// The package is meant for users. Programs that embed a node or implement a source or sink use its value types, such as
-// [Position], [Span] and [Epoch]. Tools can apply log entries to a [State] and inspect the result, as the example shows. To
-// change a running cluster, use package api/client instead.
+// Clients race for the same work, nodes report late or twice, and the leader can change between any two steps. If a server checked
+// a request first and acted on it later, the answer could be out of date by then, and two nodes would own the same keys.
 //
-// The package is deterministic: the same log entries produce the same verdicts and the same state on every server. It uses no
-// clocks, I/O, goroutines, locks, randomness or logging. The state changes only in [State.Apply]. Readers take a [View], a
-// copy-on-write snapshot that costs O(1).
+// Every request and every report is therefore a command in the Raft log. [State.Apply] checks it and carries it out in one step, in
+// log order, and returns a [Verdict]. Nothing else changes the state. The leader decides only what to propose, and derives its orders
+// for nodes from the state, so its successor continues where it stopped.
+//
+// Two invariants follow, and [View.CheckInvariants] lists the finer ones:
+//
+//   - A key has at most one placement that may write. The next one begins, under a higher [Epoch], only after the log has recorded
+//     that the previous one has stopped, or that its node's incarnation has ended.
+//   - The same log gives the same verdicts and the same state on every server, in every release. The package therefore uses no clocks,
+//     I/O, goroutines, locks, randomness or logging, and each change to a rule begins at a feature level.
+//
+// Programs that embed a node or implement a source or sink use the value types, such as [Position] and [Span]. Tools can apply log
+// entries to a [State], as the example shows, and read it through a [View], a copy-on-write snapshot that costs O(1). To change a
+// running cluster, use package api/client instead.
 //
 // # Terms
 //
@@ -28,6 +38,7 @@
 //	command.go, verdict.go         commands and their results
 //	facts.go                       what the details of a verdict mean for each reason
 //	apply.go, request.go           applying an entry; deduplicating retries
+//	level.go, level_rules.go       feature levels; the names of the rules that they have changed
 //
 // Scheduling:
 //
@@ -53,9 +64,8 @@
 //	shard_keys.go                  the keys that a shard owns
 //	reshard.go, resize.go          splitting and merging shards; the count that a group is to reach
 //	cursors.go                     the cursors that a shard has used
+//	notes.go                       what an owner leaves for the next one
 //	worker_losses.go               the workers that were lost, and their shards
-//	level5_shard_crashes.go        for replay: the crashes in which a shard was lost
-//	level5_worker_crashes.go       for replay: the crashes of young workers
 //	straggler.go                   expired workers that may continue in failsafe mode
 //
 // Barriers and progress:
@@ -74,7 +84,7 @@
 //
 // Administration:
 //
-//	cluster.go, membership.go      leader terms, feature levels, servers
+//	cluster.go, membership.go      leader terms; servers
 //	revocation.go                  certificate names that have lost their access
 //	generation.go                  bootstrap, restore, recovery
 //	policy.go, retention.go        limits and eviction
@@ -82,6 +92,12 @@
 //	source_cleanup.go              the lifecycle of replication slots
 //	verification.go                the schedule and outcome of verifications
 //	recorded.go                    verdicts decided outside the state machine
+//
+// The earlier rules, which only old logs need:
+//
+//	replay_rules.go                single rules, and the conversions of the state that end them
+//	replay_shard_crashes.go        level 5: the crashes in which a shard was lost
+//	replay_worker_crashes.go       level 5: the crashes of young workers
 //
 // invariant.go states what these rules guarantee. The remaining files are for reference: queries (read.go, history_read.go,
 // diff.go, fork.go), text for users (reason.go, sentence.go, explain.go, names.go, words.go), storage (rowset.go, request_row.go,

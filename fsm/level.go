@@ -5,7 +5,7 @@ package fsm
 const (
 	// Level1 is the level of an empty state.
 	Level1 = 1
-	// Level2 corrects rules of level 1; docs/operate/releases.md lists the differences.
+	// Level2 corrects rules of level 1; level_rules.go lists the differences.
 	Level2 = 2
 	// Level3 adds membership changes, source cleanup and the span policy.
 	Level3 = 3

@@ -3,7 +3,7 @@ package fsm
 // A server must reach the same state from a log as the release that wrote it did. Each change to what Apply decides therefore begins
 // at a feature level, and the earlier behavior stays for the entries before it.
 //
-// This file names those changes, so that no other rule compares levels. A cluster serves only from [MinLevel] on, and there every
+// This file names those changes, so that no other file chooses a rule by level. A cluster serves only from [MinLevel] on, and there every
 // method up to that level returns true. To learn what Weir does today, read them as true, and skip the files replay_*.go, which hold
 // the longer bodies of the earlier rules. Each comment says what happened below the level.
 //

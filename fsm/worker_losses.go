@@ -8,7 +8,7 @@ import (
 	"github.com/weir-project/weir/fsm/internal/wire"
 )
 
-// A worker can be lost with its machine, through a bad release, or because one of its shards kills it. From [Level6] on, the state
+// A worker can be lost with its machine, through a bad release, or because one of its shards kills it. The state
 // records only what happened, and no decision of Apply depends on those records. Package leader/policy/crashpolicy draws the conclusions,
 // so its rules can change without a feature level.
 
