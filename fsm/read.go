@@ -322,6 +322,3 @@ func (d *data) RunningIncarnations(feed ChangefeedID) iter.Seq[Incarnation] {
 		}
 	}
 }
-
-// SourcesIn returns the dispatchers that are in a running Merge's slot.
-func (d *data) SourcesIn(op Operator) []Dispatcher { return d.sourcesIn(op) }
