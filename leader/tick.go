@@ -19,8 +19,8 @@ import (
 //  3. When the tick has been applied, the leader acknowledges the captured heartbeats, except those of incarnations that the
 //     tick has rejected because they have ended. Heartbeats that arrived after the capture wait for the next period.
 //
-// A deposed leader cannot commit a tick, so it renews no lease. Later renewals need no entry (renewal.go), except below feature
-// level 4. Package fence explains why this is safe. Ticks also advance the state machine's clock (logtime.go).
+// A deposed leader cannot commit a tick, so it renews no lease. Later renewals need no entry (renewal.go).
+// Package fence explains why this is safe. Ticks also advance the state machine's clock (logtime.go).
 
 // byLeader is the Proposal.By of the leader's own commands.
 const byLeader = "leader"

@@ -116,7 +116,7 @@ func (c *Change) Among(moves []fsm.TableMove) Change {
 		if m.ID == 0 {
 			e = missing[m.To]
 		}
-		// A reader of release 0.3.0 goes by c.Steps, and discards the transaction's later rows if those copy its table.
+		// A reader that goes by c.Steps discards the transaction's later rows if those steps copy its table.
 		effects[i] = e.moved(m, copied[m.To])
 	}
 	steps := stepsByName(effects, func(_ fsm.TableRef, replaced *Effect) bool { return replaced == nil })

@@ -100,9 +100,7 @@ export function nodeList() {
       page = await read("Nodes/ListNodes", { ...request, pageToken: page.nextPageToken });
       nodes.push(...page.nodes);
     }
-    // A leader of release 0.3.0 omits none.
-    const current = nodes.filter((node) => !node.group || !hasEnded(node));
-    return { header, nodes: current.sort((a, b) => compareNames(a.name, b.name)) };
+    return { header, nodes: nodes.sort((a, b) => compareNames(a.name, b.name)) };
   };
   const known = cached("nodes", load, Infinity).data?.nodes.length ?? 0;
   return cached("nodes", load, 1 + Math.floor(known / ROWS_PER_SECOND));
