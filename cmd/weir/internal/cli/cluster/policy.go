@@ -57,8 +57,7 @@ type policySet struct {
 	Setting []string `arg:"" placeholder:"NAME=VALUE" help:"Settings, as named by weir policy get. Times are milliseconds of log time."`
 }
 
-// Run updates the policy. The request also carries the current values of the other limits, because a server of release
-// 0.1.0 ignores update_fields and replaces them all.
+// Run updates the policy.
 func (c *policySet) Run(x *call.Call) error {
 	policy := &weirv1.Policy{}
 	var names []string
