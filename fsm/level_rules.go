@@ -114,3 +114,6 @@ func (d *data) takesOnlyNamedTables() bool { return d.atRecordedLevel(Level8) }
 
 // Before, the notes in the final report of a shard were ignored.
 func (d *data) keepsNotes() bool { return d.atRecordedLevel(Level8) }
+
+// Before, two traces with the same final name gave the changefeed two tables of that name.
+func (d *data) givesNamesOnce() bool { return d.atRecordedLevel(Level8) }

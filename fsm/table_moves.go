@@ -49,6 +49,19 @@ func (s *BarrierSpec) TracedName(place uint32) TableRef {
 	return s.Tables[place-1]
 }
 
+// lastTraceOfEachName omits the traces whose final name a later one has too. They contradict each other, but rejecting the spec would
+// stop the changefeed.
+func (s *BarrierSpec) lastTraceOfEachName() (traces []TableTrace) {
+	given := map[TableRef]bool{}
+	for _, trace := range slices.Backward(s.Traces) {
+		if name := s.TracedName(trace.To); trace.To == 0 || !given[name] {
+			traces, given[name] = append(traces, trace), true
+		}
+	}
+	slices.Reverse(traces)
+	return traces
+}
+
 // TableMove gives the names under which the changefeed replicates a table before and after a barrier. From is zero if the table
 // joins, and To if it leaves.
 type TableMove struct {
@@ -87,8 +100,12 @@ func (d *data) planMoves(b *Barrier) *movePlan {
 		concerned: setOf(b.Spec.Tables), later: setOf(d.laterTables(*b)),
 		moving: map[TableID]bool{}, vacated: map[TableRef]bool{}, taken: map[TableRef]bool{},
 	}
-	unknown := p.followTables()
-	for _, trace := range b.Spec.Traces {
+	traces := b.Spec.Traces
+	if d.givesNamesOnce() {
+		traces = b.Spec.lastTraceOfEachName()
+	}
+	unknown := p.followTables(traces)
+	for _, trace := range traces {
 		// The name's holder has been seen, and it is not the displaced table, whose new name is unknown.
 		if t, ok := p.unmoved(b.Spec.TracedName(trace.To)); ok && t.Identity.Displaced {
 			p.evict(t)
@@ -115,7 +132,7 @@ func (p *movePlan) unmoved(name TableRef) (Table, bool) {
 }
 
 // followTables plans the moves of the changefeed's tables, and returns the traces of all others.
-func (p *movePlan) followTables() (unknown []TableTrace) {
+func (p *movePlan) followTables(traces []TableTrace) (unknown []TableTrace) {
 	// A table is bound once its id at the source is known. An unbound one can only be recognized by its name.
 	spec, bound := &p.barrier.Spec, map[SourceID]Table{}
 	for t := range p.Tables(p.feed.ID) {
@@ -132,7 +149,7 @@ func (p *movePlan) followTables() (unknown []TableTrace) {
 		p.follow(t, trace)
 		return true
 	}
-	for _, trace := range spec.Traces {
+	for _, trace := range traces {
 		if t, ok := bound[trace.ID]; ok {
 			p.follow(t, trace)
 		} else if !followByName(trace, trace.From) {
