@@ -262,7 +262,13 @@ func TestRepeatsLeaveReplicationSlotsAlone(t *testing.T) {
 	require.Contains(t, r.run(create+" --request-id future@999999").stderr, "REQUEST_TOO_NEW")
 	requireSlots(0)
 
-	r.overtake(func() { r.must(create) })
+	// Another creation wins the name between this one's slot and its request.
+	r.script.beforeRead.Store(new(func() {
+		if slots, err := postgres.Slots(t.Context(), source.URL()); err == nil && len(slots) > 0 {
+			r.script.beforeRead.Store(nil)
+			r.must(create)
+		}
+	}))
 	require.Contains(t, r.run(create).stderr, "CHANGEFEED_EXISTS")
 	r.must("changefeed remove shop --request-id remove")
 	requireSlots(1)
