@@ -153,12 +153,21 @@ func Now(ctx context.Context, uri string) (start fsm.Position, err error) {
 	if err != nil {
 		return fsm.Position{}, err
 	}
-	err = loc.withConn(ctx, "get the current WAL position", func(conn *pgconn.PgConn) error {
-		end, err := walEnd(ctx, conn)
-		start = copyFrom(end)
+	err = loc.withConn(ctx, "get the current WAL position", func(conn *pgconn.PgConn) (err error) {
+		start, err = freshStart(ctx, conn)
 		return err
 	})
 	return start, err
+}
+
+// freshStart returns the start of a copy that no changefeed has passed. At an idle source, the watermark is already beyond the copy that
+// would start at the end of the WAL. Taking a transaction id appends an empty commit, which moves that end.
+func freshStart(ctx context.Context, conn *pgconn.PgConn) (fsm.Position, error) {
+	if _, err := queryParams(ctx, conn, "SELECT txid_current()"); err != nil {
+		return fsm.Position{}, err
+	}
+	end, err := walEnd(ctx, conn)
+	return copyFrom(end), err
 }
 
 func walEnd(ctx context.Context, conn *pgconn.PgConn) (uint64, error) {

@@ -62,6 +62,18 @@ func TestMissingEventTriggerIsRejected(t *testing.T) {
 	require.NoError(t, err)
 }
 
+// The state machine rejects a start that the watermark has passed, so at an idle source no table could be added.
+func TestACopyStartsAfterEveryEarlierWatermark(t *testing.T) {
+	s := newServer(t)
+	var watermark fsm.Position
+	for range 5 {
+		start, err := Now(t.Context(), s.uri)
+		require.NoError(t, err)
+		require.True(t, watermark.Less(start), "the start %v is not after the watermark %v", start, watermark)
+		watermark = Anchor{Start: start}.WithoutRows()
+	}
+}
+
 // The replica would get rows of the new layout before the schema change.
 func TestTableChangedBeforeItsCopy(t *testing.T) {
 	s := newServer(t)

@@ -86,8 +86,7 @@ func PrepareTables(ctx context.Context, uri, slot string, setup Setup) (start fs
 				}
 			}
 		}
-		end, err := walEnd(ctx, conn)
-		start = copyFrom(end)
+		start, err = freshStart(ctx, conn)
 		if err != nil {
 			return err
 		}
