@@ -193,7 +193,7 @@ func TestRemovedServerLosesItsOpenRaftConnection(t *testing.T) {
 		require.NoError(t, err)
 		t.Cleanup(func() { _ = conn.Close() })
 		require.NoError(t, conn.SetDeadline(time.Now().Add(20*time.Second)))
-		_, err = io.WriteString(conn, "WEIR\x01"+helloFields)
+		_, err = io.WriteString(conn, "WEIR\x02"+helloFields+"\x00\x02{}")
 		require.NoError(t, err)
 		return conn
 	}

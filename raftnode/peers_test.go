@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
@@ -91,7 +90,7 @@ func TestHandshake_callee_responds_with_the_highest_common_version(t *testing.T)
 	run(t, cfg)
 	extension := func(s string) string { return string([]byte{0, byte(len(s))}) + s }
 	for _, c := range []struct{ hello, prefix, suffix string }{
-		{"WEIR\x01" + helloFields, "WEIR\x01", "\x00"},
+		{"WEIR\x01" + helloFields, "", ""}, // version 1 has no extension, and could not read the response
 		{"WEIR\x09" + helloFields + extension(`{"min_version":2,"unknown":[1]}`), "WEIR\x02", "}\x00"},
 		{"WEIR\x09" + helloFields + extension(`{"min_version":8}`), "WEIR\x02", "upgrade the older server"},
 	} {
@@ -103,37 +102,7 @@ func TestHandshake_callee_responds_with_the_highest_common_version(t *testing.T)
 		got, err := io.ReadAll(conn)
 		require.NoError(t, err)
 		require.Regexp(t, "(?s)^"+c.prefix+".*"+c.suffix+"$", string(got))
-		require.NoError(t, conn.Close())
-	}
-}
-
-func TestHandshake_caller_falls_back_to_version_1(t *testing.T) {
-	old, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
-	require.NoError(t, err)
-	defer func() { require.NoError(t, old.Close()) }()
-	require.NoError(t, old.SetDeadline(time.Now().Add(20*time.Second)))
-	cfg := single(t)
-	cfg.Peers = append(cfg.Peers, raftnode.Peer{ID: "s2", RaftAddress: old.Addr().String()})
-	run(t, cfg)
-	for done := false; !done; {
-		conn, err := old.Accept()
-		require.NoError(t, err)
-		head := make([]byte, 5)
-		_, err = io.ReadFull(conn, head)
-		require.NoError(t, err)
-		done = string(head) == "WEIR\x01"
-		if done {
-			_, err = io.WriteString(conn, "WEIR\x01"+helloFields+"\x00")
-			require.NoError(t, err)
-			const fields, preVoteRPC = 1 + 3 + 25, 4
-			rest := make([]byte, fields+1)
-			n, _ := io.ReadFull(conn, rest)
-			require.GreaterOrEqual(t, n, fields)
-			done = n > fields
-			if done { // a server's first connection only looks for objections
-				require.EqualValues(t, preVoteRPC, rest[fields], "Raft's protocol must follow the three fields")
-			}
-		}
+		require.Equal(t, c.prefix == "", len(got) == 0)
 		require.NoError(t, conn.Close())
 	}
 }
