@@ -56,6 +56,7 @@ linters:
           files:
             - "${base-path}/fsm/**"
             - "${base-path}/leader/scheduler/**"
+            - "!${base-path}/leader/scheduler/internal/schedbench/**" # its benchmark
             - "${base-path}/leader/policy/crashpolicy/**"
             - "${base-path}/leader/policy/warmup/**"
             - "!$test"

@@ -49,7 +49,7 @@ func (c *coordinator) Wait(
 		if err != nil {
 			return nil, nil, err
 		}
-		if lacks == "" || c.host.Sleep(waiting, pause) != nil {
+		if over := lacks == "" || c.host.Sleep(waiting, pause) != nil; over {
 			return &weirv1.WaitChangefeedResponse{Position: nodewire.FromPosition(at), Reached: lacks == "", WaitsFor: lacks}, view, nil
 		}
 	}

@@ -11,12 +11,12 @@ import (
 	"github.com/weir-project/weir/fence"
 )
 
-// nodeMetrics lists a node's metrics. docs/operate/troubleshooting.md suggests alerts.
 // Node returns the collector of an agent's metrics.
 func Node(status func() dispatcher.Status) prometheus.Collector {
 	return newCollector(nodeMetrics(), status)
 }
 
+// nodeMetrics lists a node's metrics. docs/operate/troubleshooting.md suggests alerts.
 func nodeMetrics() []family[dispatcher.Status] {
 	return slices.Concat(nodeLeaseMetrics(), nodeWorkMetrics())
 }

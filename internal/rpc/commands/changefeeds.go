@@ -18,7 +18,7 @@ func ChangefeedNamed(view *fsm.View, name string) (fsm.Changefeed, error) {
 	return feed, nil
 }
 
-func createChangefeed(view *fsm.View, req *weirv1.CreateChangefeedRequest) (fsm.Command, error) {
+func createChangefeed(req *weirv1.CreateChangefeedRequest) (fsm.Command, error) {
 	start, err := nodewire.ToPosition(req.GetStart())
 	if err != nil {
 		return nil, apierror.Malformed("start", err.Error())

@@ -26,7 +26,7 @@ type Request interface {
 func Of(view *fsm.View, req Request) (fsm.Command, error) {
 	switch r := req.(type) {
 	case *weirv1.CreateChangefeedRequest:
-		return createChangefeed(view, r)
+		return createChangefeed(r)
 	case *weirv1.UpdateChangefeedRequest:
 		return updateChangefeed(view, r)
 	case *weirv1.ScheduleVerificationRequest:

@@ -76,6 +76,8 @@ type testCluster struct {
 }
 
 // newCluster starts no process. It waits for any other test run on this machine that is using the subnet.
+//
+//nolint:unparam // the generator of archives, which has a build tag of its own, passes another threshold
 func newCluster(t *testing.T, binary string, snapshotThreshold int) *testCluster {
 	c := &testCluster{t: t, dir: t.TempDir()}
 	require.EventuallyWithT(t, func(try *assert.CollectT) {

@@ -69,7 +69,7 @@ func newParser(x *call.Call, args []string) (*kong.Kong, error) {
 		kong.Name("weir"),
 		kong.Description(description),
 		kong.Writers(x.Env.Stdout, x.Env.Stderr),
-		kong.Exit(func(code int) { panic(call.Exited{Code: code}) }),
+		kong.Exit(func(code int) { panic(call.ExitedError{Code: code}) }),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true, FlagsLast: true, NoExpandSubcommands: true, WrapUpperBound: 120}),
 		kong.Help(printHelp),
 		kong.ExplicitGroups([]kong.Group{
@@ -130,7 +130,7 @@ func Run(ctx context.Context, env call.Env, args []string) int {
 	if x.API != nil {
 		x.API.Close()
 	}
-	if done, ok := errors.AsType[call.Exited](err); ok {
+	if done, ok := errors.AsType[call.ExitedError](err); ok {
 		return done.Code
 	}
 	if err != nil {
@@ -144,7 +144,7 @@ func execute(x *call.Call) (err error) {
 	defer func() { // kong's exit hook panics after printing help
 		switch e := recover().(type) {
 		case nil:
-		case call.Exited:
+		case call.ExitedError:
 			err = e
 		default:
 			panic(e)

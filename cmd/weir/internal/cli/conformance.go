@@ -50,7 +50,7 @@ func (c *conformanceCmd) Run(x *call.Call) (err error) {
 		err = errors.Join(err, x.PrintLine("%d of %d checks passed", len(results)-failed, len(results)))
 	}
 	if err == nil && failed > 0 {
-		return call.Exited{Code: 1}
+		return call.ExitedError{Code: 1}
 	}
 	return err
 }

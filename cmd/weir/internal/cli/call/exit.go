@@ -154,9 +154,9 @@ func RejectedBy(v fsm.Verdict) error {
 	return Saying(client.Error{Class: client.Rejected, Reason: v.Code()}, m)
 }
 
-// Exited requests an exit Code without an error message. It unwinds the parser after help, and carries a supervised agent's
+// ExitedError requests an exit Code without an error message. It unwinds the parser after help, and carries a supervised agent's
 // code.
-type Exited struct{ Code int }
+type ExitedError struct{ Code int }
 
 // Error is never printed.
-func (e Exited) Error() string { return "exit " + strconv.Itoa(e.Code) }
+func (e ExitedError) Error() string { return "exit " + strconv.Itoa(e.Code) }

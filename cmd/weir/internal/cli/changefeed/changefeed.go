@@ -129,20 +129,20 @@ func (c *changefeedCreate) Run(x *call.Call) error {
 		if err != nil {
 			return err
 		}
-		if err := sendSettings(x, ctx, req.GetHeader(), c.Name, c.settings(c.Name)); err != nil {
+		if err := sendSettings(ctx, x, req.GetHeader(), c.Name, c.settings(c.Name)); err != nil {
 			return err
 		}
 		warnings := x.Warn(slices.Concat(x.LocalWarnings, r.GetWarnings()))
-		warnings = append(warnings, cluster.WarnUnmatched(x, ctx, "", given.GetPlacement())...)
+		warnings = append(warnings, cluster.WarnUnmatched(ctx, x, "", given.GetPlacement())...)
 		if len(c.Table) == 0 && !x.Sent.Decided() && !customSource(given.GetSource()) {
-			defer noteOffered(x, ctx, c.Name, given.GetSource())
+			defer noteOffered(ctx, x, c.Name, given.GetSource())
 		}
 		if fsm.HasSlot(given.GetSource()) {
-			defer noteNewTables(x, ctx, c.Name)
+			defer noteNewTables(ctx, x, c.Name)
 		}
 		return x.PrintDone(r.GetHeader(), call.Done{Changefeed: c.Name, ChangefeedID: r.GetChangefeedId(), Warnings: warnings},
 			"changefeed %s is created with %s; watch its health with: weir changefeed get %s",
-			c.Name, countAdded(x, ctx, c.Name, c.Table, r.GetHeader().GetIndex()), shellword.Quote(c.Name))
+			c.Name, countAdded(ctx, x, c.Name, c.Table, r.GetHeader().GetIndex()), shellword.Quote(c.Name))
 	})
 	noteOtherErrors(x, given, err)
 	return err
@@ -228,7 +228,7 @@ func (c *changefeedUpdate) update(x *call.Call) error {
 	send := func(ctx context.Context, conn grpc.ClientConnInterface) error {
 		r, err := weirv1.NewChangefeedsClient(conn).UpdateChangefeed(ctx, req)
 		if err == nil {
-			err = sendSettings(x, ctx, req.GetHeader(), c.Name, c.settings(c.Name))
+			err = sendSettings(ctx, x, req.GetHeader(), c.Name, c.settings(c.Name))
 		}
 		if err != nil {
 			return err

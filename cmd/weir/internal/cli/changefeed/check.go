@@ -28,7 +28,7 @@ func (c *changefeedCheck) Run(x *call.Call) error {
 		return err
 	}
 	return x.WithClient(func(ctx context.Context, api *client.Client) error {
-		problems, err := check(x, ctx, api, req)
+		problems, err := check(ctx, x, api, req)
 		if err != nil {
 			return err
 		}
@@ -69,7 +69,7 @@ func noteOtherErrors(x *call.Call, req *weirv1.CreateChangefeedRequest, rejectio
 		ctx, cancel := x.WithDeadline()
 		defer cancel()
 		// The rejection is printed either way.
-		problems, _ = check(x, ctx, x.API, &weirv1.CheckChangefeedRequest{Changefeed: &weirv1.CheckChangefeedRequest_Create{Create: req}})
+		problems, _ = check(ctx, x, x.API, &weirv1.CheckChangefeedRequest{Changefeed: &weirv1.CheckChangefeedRequest_Create{Create: req}})
 	}
 	problems = slices.DeleteFunc(problems, func(p *weirv1.Problem) bool { return !call.IsError(p) })
 	if len(problems) > 1 {
@@ -78,7 +78,7 @@ func noteOtherErrors(x *call.Call, req *weirv1.CreateChangefeedRequest, rejectio
 }
 
 // check runs the preflight check on an agent or, if the cluster cannot, on this machine.
-func check(x *call.Call, ctx context.Context, api *client.Client, req *weirv1.CheckChangefeedRequest) ([]*weirv1.Problem, error) {
+func check(ctx context.Context, x *call.Call, api *client.Client, req *weirv1.CheckChangefeedRequest) ([]*weirv1.Problem, error) {
 	problems, err := api.CheckChangefeed(ctx, req)
 	if !call.CannotInspect(err) {
 		return problems, err

@@ -13,7 +13,7 @@ import (
 )
 
 // noteNewTables says which tables will join a PostgreSQL changefeed later.
-func noteNewTables(x *call.Call, ctx context.Context, changefeed string) {
+func noteNewTables(ctx context.Context, x *call.Call, changefeed string) {
 	if x.AsJSON() {
 		return
 	}
@@ -33,11 +33,11 @@ func noteNewTables(x *call.Call, ctx context.Context, changefeed string) {
 }
 
 // noteOffered lists the source's tables for a changefeed that has none.
-func noteOffered(x *call.Call, ctx context.Context, changefeed, source string) {
+func noteOffered(ctx context.Context, x *call.Call, changefeed, source string) {
 	if x.AsJSON() {
 		return
 	}
-	tables, err := sourceTables(x, ctx, source)
+	tables, err := sourceTables(ctx, x, source)
 	if err != nil {
 		return
 	}

@@ -35,8 +35,8 @@ func (c *changefeedRemove) clean(ctx context.Context, x *call.Call, h *weirv1.Re
 				Next("once it is gone, run: %s", cleanCommand(c.Name, sink)),
 		}
 	}
-	left, _ := leftovers(x, ctx, c.Name, sink) // only the metadata says which tables are replicas; cleanSink reports a failure
-	if err := cleanSink(x, ctx, c.Name, sink); err != nil {
+	left, _ := leftovers(ctx, x, c.Name, sink) // only the metadata says which tables are replicas; cleanSink reports a failure
+	if err := cleanSink(ctx, x, c.Name, sink); err != nil {
 		e := call.Classify(err)
 		return call.Saying(*e, e.Parts().Next("to clean the sink later, run: %s", cleanCommand(c.Name, sink)))
 	}
@@ -44,7 +44,7 @@ func (c *changefeedRemove) clean(ctx context.Context, x *call.Call, h *weirv1.Re
 	return x.PrintDone(h, call.Done{Changefeed: c.Name}, "changefeed %s is removed, and its metadata at the sink is deleted", c.Name)
 }
 
-func cleanSink(x *call.Call, ctx context.Context, changefeed, sink string) error {
+func cleanSink(ctx context.Context, x *call.Call, changefeed, sink string) error {
 	_, err := weirv1.NewSinksClient(x.API).CleanSink(ctx, &weirv1.CleanSinkRequest{Changefeed: changefeed, Sink: sink})
 	if !call.NeedsFallback(err) {
 		return err
@@ -91,7 +91,7 @@ func noteLeftovers(x *call.Call, name string, feed *weirv1.Changefeed, left *wei
 
 // leftovers lists what a changefeed has written to a sink. The result is only shown as a note, so the function waits just
 // briefly for the sink, and does nothing if the output is JSON.
-func leftovers(x *call.Call, ctx context.Context, changefeed, sink string) (*weirv1.Leftovers, error) {
+func leftovers(ctx context.Context, x *call.Call, changefeed, sink string) (*weirv1.Leftovers, error) {
 	if x.AsJSON() || !feeduri.BuiltInSink(sink) {
 		return nil, nil
 	}

@@ -90,7 +90,7 @@ func excludedNames(x *call.Call, changefeed, source string, values []string) ([]
 		if customSource(source) {
 			return nil
 		}
-		tables, err := sourceTables(x, ctx, source)
+		tables, err := sourceTables(ctx, x, source)
 		for _, t := range tables {
 			refs = append(refs, fsm.TableRef{Schema: t.GetSchema(), Name: t.GetName()})
 		}
@@ -100,7 +100,7 @@ func excludedNames(x *call.Call, changefeed, source string, values []string) ([]
 }
 
 // sourceTables lists a source's tables through an agent, or else from this machine.
-func sourceTables(x *call.Call, ctx context.Context, source string) ([]*weirv1.SourceTable, error) {
+func sourceTables(ctx context.Context, x *call.Call, source string) ([]*weirv1.SourceTable, error) {
 	resp, err := weirv1.NewSourcesClient(x.API).ListSourceTables(ctx, &weirv1.ListSourceTablesRequest{Source: source})
 	if !call.CannotInspect(err) {
 		return resp.GetTables(), err

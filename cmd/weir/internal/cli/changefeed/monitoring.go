@@ -82,7 +82,7 @@ func (f *MonitoringFlags) settings(name string) (all []monitoringSetting) {
 
 // sendSettings sends the settings once the command's main request has succeeded. Their request ids are derived from that request's,
 // so repeating the command with --request-id completes it.
-func sendSettings(x *call.Call, ctx context.Context, main *weirv1.RequestHeader, name string, settings []monitoringSetting) error {
+func sendSettings(ctx context.Context, x *call.Call, main *weirv1.RequestHeader, name string, settings []monitoringSetting) error {
 	var unapplied []string
 	var cause error
 	for _, s := range settings {
@@ -113,7 +113,7 @@ func updateSettings(x *call.Call, m call.Mutation, name string, settings []monit
 		if err := conn.Invoke(ctx, first.method, req, first.response); err != nil {
 			return err
 		}
-		if err := sendSettings(x, ctx, header, name, settings[1:]); err != nil {
+		if err := sendSettings(ctx, x, header, name, settings[1:]); err != nil {
 			return err
 		}
 		var results []string

@@ -53,12 +53,12 @@ func (c *changefeedRemove) Run(x *call.Call) (err error) {
 		case feed.GetCreatedAt() >= r.GetHeader().GetIndex(): // it was created after the removal, and only shares the name
 			feed = nil
 		case !c.KeepSlot && fsm.HasSlot(feed.GetSource()):
-			cleanUp(x, ctx, feed)
+			cleanUp(ctx, x, feed)
 		}
 		if c.Clean {
 			return c.clean(ctx, x, r.GetHeader(), feed, cmp.Or(sink, feed.GetSink()))
 		}
-		left, err := leftovers(x, ctx, c.Name, feed.GetSink())
+		left, err := leftovers(ctx, x, c.Name, feed.GetSink())
 		defer noteLeftovers(x, c.Name, feed, left, err)
 		return x.PrintDone(r.GetHeader(), call.Done{Changefeed: c.Name},
 			"changefeed %s is being removed; its name is free when these operators have ended: weir operator list --changefeed %s", c.Name, c.Name)
@@ -66,7 +66,7 @@ func (c *changefeedRemove) Run(x *call.Call) (err error) {
 }
 
 // cleanUp waits for an agent to drop a removed changefeed's slot, or drops it if no agent can.
-func cleanUp(x *call.Call, ctx context.Context, feed *weirv1.Changefeed) {
+func cleanUp(ctx context.Context, x *call.Call, feed *weirv1.Changefeed) {
 	name := feed.GetName()
 	left := awaitCleanup(ctx, x.API, feed)
 	if left.GetReason() == taskreason.NoAgent && x.DropSlotLocally(ctx, x.API, feed.GetSource(), name) {

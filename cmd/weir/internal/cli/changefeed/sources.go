@@ -119,7 +119,7 @@ func (c *sourceSlots) Run(x *call.Call) error {
 		if err := c.drop(ctx, x, api); err != nil {
 			return err
 		}
-		rows, err := slots(x, ctx, api, c.Source)
+		rows, err := slots(ctx, x, api, c.Source)
 		if err != nil {
 			return err
 		}
@@ -138,7 +138,7 @@ func (c *sourceSlots) Run(x *call.Call) error {
 func (c *sourceSlots) drop(ctx context.Context, x *call.Call, api *client.Client) error {
 	names := c.Drop
 	if c.Leaked {
-		rows, err := slots(x, ctx, api, c.Source)
+		rows, err := slots(ctx, x, api, c.Source)
 		if err != nil {
 			return err
 		}
@@ -163,7 +163,7 @@ func (c *sourceSlots) drop(ctx context.Context, x *call.Call, api *client.Client
 	return nil
 }
 
-func slots(x *call.Call, ctx context.Context, api *client.Client, source string) ([]SlotRow, error) {
+func slots(ctx context.Context, x *call.Call, api *client.Client, source string) ([]SlotRow, error) {
 	var slots []*weirv1.Slot
 	err := x.Administer(ctx, api, source, func(sources weirv1.SourcesClient) error {
 		resp, err := sources.ListSlots(ctx, &weirv1.ListSlotsRequest{Source: source})

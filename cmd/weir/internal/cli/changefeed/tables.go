@@ -81,11 +81,11 @@ func (c *tableAdd) Run(x *call.Call) error {
 		}
 		at := show.Position(r.GetStart())
 		if slices.ContainsFunc(c.Table, tablepattern.IsPattern) {
-			defer noteNewTables(x, ctx, c.Changefeed)
+			defer noteNewTables(ctx, x, c.Changefeed)
 		}
 		warnings := x.Warn(slices.Concat(x.LocalWarnings, r.GetWarnings()))
 		return x.PrintDone(r.GetHeader(), call.Done{Changefeed: c.Changefeed, At: at, Warnings: warnings},
-			"%s added to changefeed %s, from %s on", countAdded(x, ctx, c.Changefeed, c.Table, r.GetHeader().GetIndex()), c.Changefeed, at)
+			"%s added to changefeed %s, from %s on", countAdded(ctx, x, c.Changefeed, c.Table, r.GetHeader().GetIndex()), c.Changefeed, at)
 	})
 }
 

@@ -54,7 +54,7 @@ func parseTables(texts []string, startText string, unseen bool) (*weirv1.AddTabl
 }
 
 // countAdded describes how many tables the log entry at index added. Only for patterns does that need the cluster.
-func countAdded(x *call.Call, ctx context.Context, changefeed string, texts []string, index uint64) string {
+func countAdded(ctx context.Context, x *call.Call, changefeed string, texts []string, index uint64) string {
 	if !slices.ContainsFunc(texts, tablepattern.IsPattern) {
 		return call.Count(len(SplitTableSpecs(texts)), "table")
 	}

@@ -130,14 +130,14 @@ func (p *PlacementFlags) UpdateRules(x *call.Call, m call.Mutation, name string)
 		if err != nil {
 			return err
 		}
-		return x.PrintDone(r.GetHeader(), call.Done{Changefeed: name, Warnings: WarnUnmatched(x, ctx, "", req.GetRules())},
+		return x.PrintDone(r.GetHeader(), call.Done{Changefeed: name, Warnings: WarnUnmatched(ctx, x, "", req.GetRules())},
 			"the placement rules of changefeed %s are updated; the scheduler moves its dispatchers where necessary", name)
 	})
 }
 
 // WarnUnmatched warns of required labels that no available node has, which is most likely a misspelling. It is best effort: the
 // command has succeeded either way. group is empty for a changefeed.
-func WarnUnmatched(x *call.Call, ctx context.Context, group string, rules *weirv1.PlacementRules) []call.ProblemRow {
+func WarnUnmatched(ctx context.Context, x *call.Call, group string, rules *weirv1.PlacementRules) []call.ProblemRow {
 	required, _ := labels.FromMap(rules.GetRequire())
 	if required == "" || x.Sent.Decided() {
 		return nil

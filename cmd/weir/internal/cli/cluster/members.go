@@ -37,7 +37,7 @@ func (c *clusterMembers) Run(x *call.Call) error {
 	return x.WithClient(func(ctx context.Context, api *client.Client) (err error) {
 		var members []*weirv1.MemberState
 		if c.Wait || c.Voters > 0 {
-			members, err = awaitMembers(x, ctx, api, c.pending)
+			members, err = awaitMembers(ctx, x, api, c.pending)
 		} else {
 			members, err = api.Members(ctx, x.Read())
 		}
@@ -98,8 +98,8 @@ func (c *clusterMembers) pending(members []*weirv1.MemberState) string {
 }
 
 // awaitMembers polls the leader until pending names nothing to wait for, and reports each change on standard error.
-func awaitMembers(x *call.Call,
-	ctx context.Context, api *client.Client, pending func([]*weirv1.MemberState) string,
+func awaitMembers(
+	ctx context.Context, x *call.Call, api *client.Client, pending func([]*weirv1.MemberState) string,
 ) ([]*weirv1.MemberState, error) {
 	for waiting := ""; ; {
 		members, err := api.Members(ctx, nil)
@@ -146,7 +146,7 @@ func (c *clusterRemove) Run(x *call.Call) error {
 		if _, err := api.RemoveServer(ctx, &weirv1.RemoveServerRequest{Id: c.ID}); err != nil {
 			return err
 		}
-		members, err := awaitMembers(x, ctx, api, func(members []*weirv1.MemberState) string {
+		members, err := awaitMembers(ctx, x, api, func(members []*weirv1.MemberState) string {
 			if findMember(members, c.ID) != nil {
 				return c.ID + " is leaving"
 			}

@@ -271,7 +271,7 @@ func (c *AgentCmd) supervise(x *call.Call, cfg serve.AgentConfig) error {
 	if err != nil || code == 0 {
 		return err
 	}
-	return call.Exited{Code: code}
+	return call.ExitedError{Code: code}
 }
 
 // begin opens the process's log and handles SIGHUP. The caller defers the returned function.

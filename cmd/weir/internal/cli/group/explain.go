@@ -15,7 +15,7 @@ import (
 )
 
 // findShard returns one shard.
-func findShard(x *call.Call, ctx context.Context, api *client.Client, group, name string) (*weirv1.Shard, error) {
+func findShard(ctx context.Context, x *call.Call, api *client.Client, group, name string) (*weirv1.Shard, error) {
 	for shard, err := range api.Shards(ctx, &weirv1.ListShardsRequest{Read: x.Read(), Group: group, Shard: name}) {
 		if err != nil || shard.GetName() == name {
 			return shard, err
@@ -30,7 +30,7 @@ type groupExplain struct{ shardArguments }
 // Run says what a shard is doing, and why it is on its worker or has none.
 func (c *groupExplain) Run(x *call.Call) error {
 	return x.WithClient(func(ctx context.Context, api *client.Client) error {
-		shard, err := findShard(x, ctx, api, c.Group, c.Shard)
+		shard, err := findShard(ctx, x, api, c.Group, c.Shard)
 		if err != nil {
 			return err
 		}
@@ -98,7 +98,7 @@ func (c *groupHistory) Run(x *call.Call, parent *Commands) error {
 		return (&cluster.EventsCmd{Group: c.Group, Since: c.Since, Limit: c.Limit, Connection: parent.Connection}).Run(x)
 	}
 	return x.WithClient(func(ctx context.Context, api *client.Client) error {
-		shard, err := findShard(x, ctx, api, c.Group, c.Shard)
+		shard, err := findShard(ctx, x, api, c.Group, c.Shard)
 		if err != nil {
 			return err
 		}

@@ -143,7 +143,7 @@ func (c *groupUpdate) Run(x *call.Call) error {
 		if !c.Given() && c.MaxShardsPerWorker == nil {
 			return x.PrintDone(r.GetHeader(), call.Done{Group: c.Group}, "group %s is %sprotected from removal", c.Group, call.DescribeIf(!*c.Protect, "not "))
 		}
-		return x.PrintDone(r.GetHeader(), call.Done{Group: c.Group, Warnings: cluster.WarnUnmatched(x, ctx, c.Group, rules)},
+		return x.PrintDone(r.GetHeader(), call.Done{Group: c.Group, Warnings: cluster.WarnUnmatched(ctx, x, c.Group, rules)},
 			"the placement rules of group %s are updated; the scheduler moves its shards where necessary", c.Group)
 	})
 }
@@ -217,7 +217,7 @@ func (c *groupRemove) Run(x *call.Call) error {
 		if err != nil {
 			return err
 		}
-		warnings := append(liveWorkers(x, ctx, c.Group), x.Stragglers(c.Group)...)
+		warnings := append(liveWorkers(ctx, x, c.Group), x.Stragglers(c.Group)...)
 		defer x.NoteProblems(warnings) // after the note of a replay
 		return x.PrintDone(r.GetHeader(), call.Done{Group: c.Group, Warnings: call.ProblemRows(warnings)},
 			"group %s is being removed; its name is free when its last shard has stopped", c.Group)
@@ -225,7 +225,7 @@ func (c *groupRemove) Run(x *call.Call) error {
 }
 
 // liveWorkers returns a warning of workers that outlive their group. It is best effort: the command has succeeded either way.
-func liveWorkers(x *call.Call, ctx context.Context, group string) []*weirv1.Problem {
+func liveWorkers(ctx context.Context, x *call.Call, group string) []*weirv1.Problem {
 	if g, err := x.API.Group(ctx, group, nil); err == nil && g.GetStatus() != weirv1.GroupStatus_GROUP_STATUS_REMOVING {
 		return nil // the response is a replay, and the group has been created again
 	}

@@ -65,7 +65,7 @@ func (c *groupMove) Run(x *call.Call) error {
 // isUnowned is false if the shard cannot be read. The move then reports why.
 func (c *groupMove) isUnowned(x *call.Call) (unowned bool) {
 	_ = x.WithClient(func(ctx context.Context, api *client.Client) error {
-		shard, err := findShard(x, ctx, api, c.Group, c.Shard)
+		shard, err := findShard(ctx, x, api, c.Group, c.Shard)
 		unowned = shard.GetPhase() == weirv1.Phase_PHASE_ABSENT
 		return err
 	})

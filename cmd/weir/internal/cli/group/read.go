@@ -37,7 +37,7 @@ func (c *groupList) Run(x *call.Call) error {
 				strings.Join(reasons, ","))
 		}
 		g.AddColumnIfUsed("LAG", func(i int) string { return rows[i].BriefLag() })
-		missing := missingGroups(x, ctx, api, all)
+		missing := missingGroups(ctx, x, api, all)
 		if x.AsJSON() {
 			return x.JSON(struct {
 				Groups  []show.Group   `json:"groups"`
@@ -54,7 +54,7 @@ func (c *groupList) Run(x *call.Call) error {
 
 // missingGroups returns the concerns of the groups that have workers, but do not exist. They only add to the list, so a failure to read
 // them does not fail the command.
-func missingGroups(x *call.Call, ctx context.Context, api *client.Client, groups []*weirv1.Group) (missing []show.Concern) {
+func missingGroups(ctx context.Context, x *call.Call, api *client.Client, groups []*weirv1.Group) (missing []show.Concern) {
 	exists := map[string]bool{}
 	for _, group := range groups {
 		exists[group.GetName()] = true

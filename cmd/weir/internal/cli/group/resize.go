@@ -134,7 +134,7 @@ func (c *groupMerge) Run(x *call.Call) error {
 		if !even {
 			return unmergeable(c.Group, keys, "its count is odd")
 		}
-		other, err := findShard(x, ctx, api, c.Group, half.Name())
+		other, err := findShard(ctx, x, api, c.Group, half.Name())
 		if err != nil && client.Reason(err) != fsm.UnknownShard.String() {
 			return err
 		}
@@ -162,7 +162,7 @@ func (c *reshardFlags) run(x *call.Call, verb string, complete func(context.Cont
 		if x.Sent.Repeated() { // the name may now belong to a new shard
 			return nil
 		}
-		shard, err := findShard(x, ctx, api, c.Group, c.Shard)
+		shard, err := findShard(ctx, x, api, c.Group, c.Shard)
 		if err != nil {
 			return err
 		}
