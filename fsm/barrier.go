@@ -126,6 +126,8 @@ func (s *State) settle(b Barrier, x entryContext) (granted bool) {
 	sum := s.tallies.get(b.Key)
 	switch {
 	case b.Status == BarrierInWriting: // only the holder's report or the end of its placement can advance it
+	case b.OfGroup():
+		s.settleGroupBarrier(b, sum, x)
 	case b.Status == BarrierPassing:
 		if sum.unpassed == 0 {
 			s.endBarrier(b, b.Result, x)
@@ -158,11 +160,15 @@ func (s *State) grantPermission(b Barrier, x entryContext) (granted bool) {
 	if !ok {
 		return false
 	}
+	s.issuePermission(b, row, x)
+	return true
+}
+
+func (s *State) issuePermission(b Barrier, row Dispatcher, x entryContext) {
 	b.Status, b.GrantedAt, b.NotBegun, b.Unknown = BarrierInWriting, x.index, false, false
 	b.Permission++
 	b.Writer, b.WriterEpoch, b.WriterIncarnation = row.ID, row.Epoch, row.Incarnation
 	s.setBarrier(b)
-	return true
 }
 
 func (s *State) writerOf(feed Changefeed, b Barrier) (Dispatcher, bool) {
@@ -197,7 +203,7 @@ func (m *DecideBarrier) apply(s *State, x entryContext) Verdict {
 	b, open := s.Barrier(m.Key)
 	feed, _ := s.ChangefeedByID(m.Key.Changefeed)
 	f := Facts{Changefeed: feed.Name, ChangefeedID: m.Key.Changefeed, Run: m.Key.Run, At: m.Key.At}
-	if !open {
+	if !open || b.OfGroup() {
 		return rejected(UnknownBarrier, f)
 	}
 	f = s.barrierFacts(b)
@@ -227,13 +233,13 @@ func (m *DecideBarrier) apply(s *State, x entryContext) Verdict {
 }
 
 // barrierFacts describes a barrier and the holder of its last permission.
-func (s *State) barrierFacts(b Barrier) Facts {
-	feed, _ := s.ChangefeedByID(b.Key.Changefeed)
+func (d *data) barrierFacts(b Barrier) Facts {
+	feed, _ := d.ChangefeedByID(b.Key.Changefeed)
 	f := Facts{
 		Changefeed: feed.Name, ChangefeedID: b.Key.Changefeed, Run: b.Key.Run, At: b.Key.At, Permission: b.Permission,
-		Dispatcher: b.Writer, Epoch: b.WriterEpoch, Incarnation: b.WriterIncarnation, Detail: b.Status.String(),
+		Dispatcher: b.Writer, Epoch: b.WriterEpoch, Incarnation: b.WriterIncarnation, Detail: b.Status.String(), Limit: b.Name,
 	}
-	if n, ok := s.NodeOf(b.WriterIncarnation); ok {
+	if n, ok := d.NodeOf(b.WriterIncarnation); ok {
 		f.Node = n.Name
 	}
 	return f

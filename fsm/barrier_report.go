@@ -20,8 +20,8 @@ func (m *ReportBarrier) apply(s *State, x entryContext) Verdict {
 			v.Reports = append(v.Reports, s.applyAllReport(n.Incarnation, r, x))
 			continue
 		}
-		for _, p := range r.Pairs {
-			v.Reports = append(v.Reports, s.applyBarrierReport(n.Incarnation, r, p, x))
+		for j, p := range r.Pairs {
+			v.Reports = append(v.Reports, s.applyBarrierReport(n.Incarnation, r, p, r.ValueOf(j), x))
 		}
 	}
 	return v
@@ -76,7 +76,7 @@ func (d *data) BarrierAnswers(inc Incarnation, r *BarrierReport) []Reason {
 	checked := newCheckedReport(r)
 	answers := make([]Reason, len(r.Pairs))
 	for i, p := range r.Pairs {
-		answers[i] = d.answerPair(inc, checked, p)
+		answers[i] = d.answerPair(inc, checked, p, r.ValueOf(i))
 	}
 	return answers
 }
@@ -84,17 +84,20 @@ func (d *data) BarrierAnswers(inc Incarnation, r *BarrierReport) []Reason {
 // BarrierAnswer returns Apply's answer to one placement's barrier report. Only a report that is answered with
 // ReportCounted changes the state.
 func (d *data) BarrierAnswer(inc Incarnation, r *BarrierReport, p Pair) Reason {
-	return d.answerPair(inc, newCheckedReport(r), p)
+	return d.answerPair(inc, newCheckedReport(r), p, r.ValueOf(0))
 }
 
-func (d *data) answerPair(inc Incarnation, r *checkedReport, p Pair) Reason {
+func (d *data) answerPair(inc Incarnation, r *checkedReport, p Pair, value string) Reason {
 	row, ok := d.Dispatcher(p.Dispatcher)
 	if !ok || !matches(row, inc, p.Epoch) {
 		return ReportStale
 	}
-	feed, _ := d.ChangefeedByID(r.Key.Changefeed)
 	t, _ := d.Table(row.Table)
-	if t.Changefeed != feed.ID || feed.Run != r.Key.Run || feed.IsGroup() {
+	feed, _ := d.ChangefeedByID(t.Changefeed)
+	if feed.IsGroup() {
+		return d.answerShard(&feed, row, r, value)
+	}
+	if r.Key.Changefeed != feed.ID || feed.Run != r.Key.Run {
 		return BarrierForget
 	}
 	if !r.Key.Valid() || !feed.hasKey(r.Key.At) {
@@ -107,17 +110,21 @@ func (d *data) answerPair(inc Incarnation, r *checkedReport, p Pair) Reason {
 		return d.answerPassed(row, t, r)
 	case BarrierReportWritten, BarrierReportNotBegun, BarrierReportUnknown:
 		return d.answerHolder(row, r.BarrierReport)
-	default:
-		return Malformed
+	case BarrierReportFound:
 	}
+	return Malformed
 }
 
 // applyBarrierReport answers one placement's report, and records it if it counts.
-func (s *State) applyBarrierReport(inc Incarnation, r *checkedReport, p Pair, x entryContext) Reason {
-	if answer := s.answerPair(inc, r, p); answer != ReportCounted {
+func (s *State) applyBarrierReport(inc Incarnation, r *checkedReport, p Pair, value string, x entryContext) Reason {
+	if answer := s.answerPair(inc, r, p, value); answer != ReportCounted {
 		return answer
 	}
 	row, _ := s.Dispatcher(p.Dispatcher)
+	if feed, _ := s.ChangefeedByID(ChangefeedID(s.feedOf(row))); feed.IsGroup() {
+		s.recordShardReport(feed, row, r.BarrierReport, value, x)
+		return ReportCounted
+	}
 	b, _ := s.Barrier(r.Key)
 	switch r.What {
 	case BarrierReportWaiting:
@@ -135,6 +142,7 @@ func (s *State) applyBarrierReport(inc Incarnation, r *checkedReport, p Pair, x 
 			s.setBarrier(b)
 		}
 		s.markDirty(b.Key)
+	case BarrierReportFound: // never counted for a changefeed
 	}
 	return ReportCounted
 }
@@ -153,7 +161,7 @@ func (d *data) BarrierAnswerAll(inc Incarnation, r *BarrierReport) Reason {
 		if counts {
 			return ReportCounted
 		}
-		got := d.answerPair(inc, checked, p)
+		got := d.answerPair(inc, checked, p, "")
 		counts = got == ReportCounted
 		return got
 	})
@@ -164,7 +172,7 @@ func (d *data) BarrierAnswerAll(inc Incarnation, r *BarrierReport) Reason {
 }
 
 func (s *State) applyAllReport(inc Incarnation, r *checkedReport, x entryContext) Reason {
-	return s.answerAll(inc, r.BarrierReport, func(p Pair) Reason { return s.applyBarrierReport(inc, r, p, x) })
+	return s.answerAll(inc, r.BarrierReport, func(p Pair) Reason { return s.applyBarrierReport(inc, r, p, "", x) })
 }
 
 // answerAll handles a report that stands for a node's whole running set. It calls answerOne for each participating placement and
@@ -173,7 +181,7 @@ func (s *State) applyAllReport(inc Incarnation, r *checkedReport, x entryContext
 func (d *data) answerAll(inc Incarnation, r *BarrierReport, answerOne func(Pair) Reason) Reason {
 	feed, ok := d.ChangefeedByID(r.Key.Changefeed)
 	appliesToSets := r.What == BarrierReportWaiting || r.What == BarrierReportPassed
-	if !ok || !appliesToSets {
+	if needsValues := feed.IsGroup() && d.hasGroupBarriers(); !ok || !appliesToSets || needsValues {
 		return BarrierForget
 	}
 	if d.runningSets.get(feed.ID, inc).hash != r.SetHash {

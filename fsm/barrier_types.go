@@ -83,6 +83,7 @@ const (
 	BarrierReportPassed                                // the dispatcher has received its pass order
 	BarrierReportNotBegun                              // the holder is stopping, and has not started to write
 	BarrierReportUnknown                               // the write may or may not have reached the sink
+	BarrierReportFound                                 // a shard has found its group's barrier in its stream, and asks to open it
 )
 
 // Pair names a placement.
@@ -108,8 +109,20 @@ type BarrierReport struct {
 	Permission uint64
 	// Earlier is set in a trigger's BarrierReportWaiting: the position of its previous barrier, or its start position.
 	Earlier Position
-	// Spec is set for BarrierReportWaiting.
+	// Spec is set for a changefeed's BarrierReportWaiting.
 	Spec BarrierSpec
+	// Name is set for BarrierReportFound, which has one pair and no key. Values has the value of each pair, for the
+	// BarrierReportWaiting of shards. Neither must be proposed below [Level8].
+	Name   string
+	Values []string
+}
+
+// ValueOf returns the value of the pair at that index.
+func (r *BarrierReport) ValueOf(i int) string {
+	if i < len(r.Values) {
+		return r.Values[i]
+	}
+	return ""
 }
 
 // BarrierStatus is the state of a barrier.
@@ -141,6 +154,12 @@ type BarrierAction uint8
 const (
 	ActionWrite BarrierAction = iota + 1
 	ActionPass
+	// The remaining actions are only for a group's barrier.
+
+	ActionArrive // each shard arrives at its next clean point
+	ActionFind   // each shard arrives when it finds the barrier in its stream
+	ActionHold   // the shard of this start order arrives at once, and does no work until the barrier has ended
+	ActionCancel // the barrier has ended without completing
 )
 
 // BarrierOrder tells a node to write or pass a barrier. Like an [Order], it is derived from the state and retransmitted.
@@ -162,6 +181,9 @@ type BarrierOrder struct {
 	// Traced is set if the barrier has traces. Moves then lists the tables that the write changes, and it must leave all others alone.
 	Traced bool
 	Moves  []TableMove
+	// Name is set for a group's barrier. Such an order applies to all shards of the worker, except that a write has Pairs and Arrivals.
+	Name     string
+	Arrivals []Arrival
 }
 
 // BarrierDecision is an administrator's resolution of a barrier.

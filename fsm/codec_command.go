@@ -49,7 +49,7 @@ func (m *RegisterNode) Code(c *wire.Coder) {
 	c.Uint64(&m.LockDevice)
 	c.Uint64(&m.LockInode)
 	m.Gone.code(c)
-	codeNodeOptions(c, &m.Declared, &m.Group, &m.WarmUpMS, &m.Resizable, &m.Receipts, &m.FailsafeMS)
+	codeNodeOptions(c, &m.Declared, &m.Group, &m.WarmUpMS, &m.Resizable, &m.Receipts, &m.FailsafeMS, &m.Barriers)
 }
 
 // Code implements [Command].
@@ -194,6 +194,11 @@ func (m *ReportBarrier) Code(c *wire.Coder) {
 	wire.Optional(c, func(c *wire.Coder) {
 		for i := range m.Reports {
 			m.Reports[i].Spec.codeTraces(c)
+		}
+	}, func(c *wire.Coder) {
+		for i := range m.Reports {
+			wire.Str(c, &m.Reports[i].Name)
+			wire.Slice(c, &m.Reports[i].Values, wire.Str[string])
 		}
 	})
 }

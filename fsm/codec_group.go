@@ -81,7 +81,9 @@ func (p *Parking) code(c *wire.Coder) {
 }
 
 // codeNodeOptions codes the optional fields of a node's row and of its registration.
-func codeNodeOptions(c *wire.Coder, settings *NodeSettings, group *string, warmUpMS *uint32, resizable, receipts *bool, failsafeMS *uint32) {
+func codeNodeOptions(
+	c *wire.Coder, settings *NodeSettings, group *string, warmUpMS *uint32, resizable, receipts *bool, failsafeMS *uint32, barriers *BarrierSupport,
+) {
 	wire.Optional(c,
 		settings.code,
 		func(c *wire.Coder) { wire.Str(c, group) },
@@ -89,6 +91,7 @@ func codeNodeOptions(c *wire.Coder, settings *NodeSettings, group *string, warmU
 		func(c *wire.Coder) { c.Bool(resizable) },
 		func(c *wire.Coder) { c.Bool(receipts) },
 		func(c *wire.Coder) { wire.Uint32(c, failsafeMS) },
+		func(c *wire.Coder) { wire.Uint8(c, barriers) },
 	)
 }
 
@@ -158,4 +161,24 @@ func codeChild(c *wire.Coder, child *Child) {
 	wire.Uint(c, &child.Dispatcher)
 	wire.Uint32(c, &child.Number)
 	c.Bool(&child.Warming)
+}
+
+// Kind implements [Command].
+func (*RequestBarrier) Kind() CommandKind { return KindRequestBarrier }
+
+// Code implements [Command].
+func (m *RequestBarrier) Code(c *wire.Coder) {
+	wire.Str(c, &m.Group)
+	wire.Str(c, &m.Name)
+	c.Uint64(&m.TimeoutMS)
+}
+
+// Kind implements [Command].
+func (*CancelBarrier) Kind() CommandKind { return KindCancelBarrier }
+
+// Code implements [Command].
+func (m *CancelBarrier) Code(c *wire.Coder) {
+	wire.Str(c, &m.Group)
+	wire.Str(c, &m.Name)
+	c.Bool(&m.Force)
 }

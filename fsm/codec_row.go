@@ -30,7 +30,7 @@ func (n *Node) code(c *wire.Coder) {
 	wire.Str(c, &n.DrainBy)
 	wire.Uint32(c, &n.DrainFrom)
 	c.Uint64(&n.DrainedAt)
-	codeNodeOptions(c, &n.NodeSettings, &n.Group, &n.WarmUpMS, &n.Resizable, &n.Receipts, &n.FailsafeMS)
+	codeNodeOptions(c, &n.NodeSettings, &n.Group, &n.WarmUpMS, &n.Resizable, &n.Receipts, &n.FailsafeMS, &n.Barriers)
 }
 
 func (s *Server) code(c *wire.Coder) {
@@ -198,7 +198,15 @@ func (b *Barrier) code(c *wire.Coder) {
 	c.Uint64(&b.StuckAt)
 	wire.Str(c, &b.Notes)
 	c.Uint64(&b.Seq)
-	wire.Optional(c, b.Spec.codeTraces)
+	wire.Optional(c, b.Spec.codeTraces, func(c *wire.Coder) {
+		wire.Str(c, &b.Name)
+		wire.Str(c, &b.By)
+		c.Uint64(&b.BegunAt)
+		c.Uint64(&b.GrantedMS)
+		c.Uint64(&b.EndedMS)
+		wire.Uint32(c, &b.Arrived)
+		c.Bool(&b.Canceling)
+	})
 }
 
 func (r *Request) code(c *wire.Coder) {

@@ -131,6 +131,8 @@ type RegisterNode struct {
 	Receipts bool
 	// FailsafeMS is how long after the end of its lease the worker may continue fenced work.
 	FailsafeMS uint32
+	// Barriers must not be proposed below [Level8].
+	Barriers BarrierSupport
 }
 
 // PlacementPosition is a placement and the position it reached.

@@ -64,6 +64,8 @@ const (
 	KindReshard
 	KindHandOver
 	KindRecordCursors
+	KindRequestBarrier
+	KindCancelBarrier
 
 	kindLimit = iota + 1 // one past the last kind
 )
@@ -140,6 +142,8 @@ func (k CommandKind) info() kindInfo {
 		KindReshard:              {"reshard", func() Command { return &Reshard{} }},
 		KindHandOver:             {"hand-over", func() Command { return &HandOver{} }},
 		KindRecordCursors:        {"record-cursors", func() Command { return &RecordCursors{} }},
+		KindRequestBarrier:       {"request-barrier", func() Command { return &RequestBarrier{} }},
+		KindCancelBarrier:        {"cancel-barrier", func() Command { return &CancelBarrier{} }},
 	}[k]
 }
 

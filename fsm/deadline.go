@@ -33,6 +33,10 @@ func (s *State) markStuck(x entryContext) {
 	}
 	var late []Barrier
 	for b := range s.barriers.all() {
+		if b.OfGroup() { // it is canceled instead; see settleGroupBarrier
+			s.markDirty(b.Key)
+			continue
+		}
 		feed, _ := s.ChangefeedByID(b.Key.Changefeed)
 		newlyLate := b.StuckAt == 0 && b.DeadlineMS <= s.meta.TimeMS
 		if newlyLate && feed.Status == ChangefeedRunning && len(late) < maxStuckPerTick {

@@ -65,14 +65,20 @@ func (d Diff) FinishedOperators() iter.Seq[Delta[Operator]] {
 	return diffRows(&d.Before.finishedOps, &d.After.finishedOps)
 }
 
-// Barriers yields the changes to the open barriers.
+// Barriers yields the changes to the open barriers of changefeeds.
 func (d Diff) Barriers() iter.Seq[Delta[Barrier]] {
-	return diffRows(&d.Before.barriers, &d.After.barriers)
+	return ofChangefeeds(diffRows(&d.Before.barriers, &d.After.barriers))
 }
 
-// BarrierRecords yields the changes to the retained ended barriers.
+// BarrierRecords yields the changes to the retained ended barriers of changefeeds.
 func (d Diff) BarrierRecords() iter.Seq[Delta[Barrier]] {
-	return diffRows(&d.Before.endedBarriers, &d.After.endedBarriers)
+	return ofChangefeeds(diffRows(&d.Before.endedBarriers, &d.After.endedBarriers))
+}
+
+func ofChangefeeds(all iter.Seq[Delta[Barrier]]) iter.Seq[Delta[Barrier]] {
+	return func(yield func(Delta[Barrier]) bool) {
+		all(func(b Delta[Barrier]) bool { return b.Before.OfGroup() || b.After.OfGroup() || yield(b) })
+	}
 }
 
 // diffRows compares rows by their encoding, since some contain slices.

@@ -72,6 +72,8 @@
 //
 //	barrier_types.go, barrier.go   the lifecycle of a barrier and its write permission
 //	barrier_report.go              validating and recording reports
+//	group_barrier.go               the barriers of groups
+//	group_arrivals.go              their orders, reports and values
 //	barrier_effects.go             participants; tables added, dropped and renamed by DDL
 //	table_start.go                 barriers from before a table was added
 //	scope.go, pattern.go           which created and renamed tables a changefeed replicates
@@ -100,7 +102,7 @@
 //	replay_worker_crashes.go       level 5: the crashes of young workers
 //
 // invariant.go states what these rules guarantee. The remaining files are for reference: queries (read.go, history_read.go,
-// diff.go, fork.go), text for users (reason.go, sentence.go, explain.go, names.go, words.go), storage (rowset.go, request_row.go,
+// diff.go, fork.go), text for users (reason.go, sentence.go, group_barrier_sentences.go, explain.go, names.go, words.go), storage (rowset.go, request_row.go,
 // index.go, index_types.go, digest.go), lookups that keep the cost of large commands linear (barrier_index.go, pattern_set.go) and encoding
 // (command_kind.go, codec_command.go, codec_row.go, codec_group.go, snapshot.go).
 package fsm

@@ -150,6 +150,10 @@ func (d *data) explainWaiting(e *Explanation, row Dispatcher) {
 	feed, _ := d.ChangefeedByID(t.Changefeed)
 	for _, key := range d.barriersConcerning(t) {
 		b, _ := d.Barrier(key)
+		if b.OfGroup() {
+			explainArrival(e, &b, &row)
+			continue
+		}
 		if !row.Position.Less(b.Key.At) || (row.Leaving && !row.Position.Less(b.Key.Before())) {
 			continue
 		}
@@ -164,6 +168,14 @@ func (d *data) explainWaiting(e *Explanation, row Dispatcher) {
 	}
 	if bound, holder := d.CheckpointBound(feed); holder.Dispatcher == row.ID && !feed.IsGroup() {
 		e.addf(0, "", "it holds the watermark of changefeed %s at %s, because it is %s", feed.Name, bound, row.Phase)
+	}
+}
+
+func explainArrival(e *Explanation, b *Barrier, row *Dispatcher) {
+	if row.HasArrived(b.Key) {
+		e.addf(b.OpenedAt, b.By, "it waits at barrier %s", b.Name)
+	} else if !b.Begun() {
+		e.addf(b.OpenedAt, b.By, "barrier %s waits for it to arrive", b.Name)
 	}
 }
 

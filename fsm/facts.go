@@ -159,3 +159,6 @@ func shardCountFacts(group Changefeed, shards int) Facts {
 
 // Shards returns the number of shards that an accepted [ChangeShards] has added, or that an accepted [ResumeGroup] has unparked.
 func (f Facts) Shards() uint64 { return f.Have }
+
+// BarrierName returns the name of a group's barrier, in a verdict that is about one.
+func (f Facts) BarrierName() string { return f.Limit }

@@ -70,6 +70,7 @@ func (s *State) endPreviousGeneration(x entryContext) {
 	s.meta.HoldUntilMS = s.meta.TimeMS + HoldMS
 	s.meta.LastRun = token(s.meta.Generation, 0)
 	s.expireRequestTimes()
+	s.voidGroupBarriers(x)
 	for _, server := range slices.Collect(s.servers.all()) { // surviving servers announce themselves again
 		// The certificate of a removed server is still valid after a restore, and only the server's tombstone denies it access.
 		// Tombstones are therefore kept.

@@ -11,7 +11,7 @@ import (
 // as replication, so a group is stored as a row of type Changefeed, and each shard as a Table with one Dispatcher. It differs
 // from a changefeed in these rules:
 //
-//   - Shards share no log position. A group has no trigger, no barriers and no watermark.
+//   - Shards share no log position. A group has no trigger, and its barriers (group_barrier.go) are independent of its watermark.
 //   - A shard's failure stays local. It never fails the group, and a fatal one parks only that shard (group_failures.go).
 //   - A shard is placed only on a node that has joined its group, and such a node gets nothing else (placement_rules.go).
 //   - A shard's span is always whole. A split or a merge replaces it by shards of another count (reshard.go).
@@ -157,11 +157,13 @@ func (d *data) checkGroups() error {
 
 func (d *data) checkGroup(group Changefeed) error {
 	const independent = "shards are independent"
-	if group.Status == ChangefeedIsFailed || group.Trigger != 0 || group.Watermark != (Position{}) {
-		return violated(independent, "group %s is %s, with trigger %d and watermark %s", group.Name, group.Status, group.Trigger, group.Watermark)
+	if group.Status == ChangefeedIsFailed || group.Trigger != 0 {
+		return violated(independent, "group %s is %s, with trigger %d", group.Name, group.Status, group.Trigger)
 	}
 	for b := range d.Barriers(group.ID) {
-		return violated(independent, "group %s has the barrier %s", group.Name, b.Key)
+		if err := d.checkGroupBarrier(&group, b); err != nil {
+			return err
+		}
 	}
 	for t := range d.Tables(group.ID) {
 		whole := false

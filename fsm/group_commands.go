@@ -209,6 +209,7 @@ func (m *PauseGroup) apply(s *State, x entryContext) Verdict {
 	if !v.OK() {
 		return v
 	}
+	s.interruptBarrier(group.ID, "the group was paused", x)
 	return s.pause(group, x)
 }
 

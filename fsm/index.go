@@ -52,6 +52,7 @@ func (s *State) dropChangefeed(f Changefeed) {
 	s.changefeeds.drop(&s.hash, f.ID)
 	s.forgetWorkerLosses(f.ID)
 	s.forgetWarmUpFailures(f.ID)
+	s.forgetGroupBarriers(&f)
 	tree.Delete(&s.feedByName, f.Name)
 }
 
@@ -230,7 +231,7 @@ func (s *State) updateTallies(row Dispatcher, sign int32) {
 // delays the write permission: until it has stopped, it may write rows that precede the barrier, and those must not reach the
 // sink after it.
 func (t tally) with(row Dispatcher, sign int32) tally {
-	if row.Position.Less(t.key.Before()) {
+	if row.isBehind(t.key, t.ofGroup) {
 		t.behind += uint32(sign)
 	}
 	if row.Leaving {
@@ -246,9 +247,18 @@ func (t tally) with(row Dispatcher, sign int32) tally {
 	return t
 }
 
+// isBehind reports whether the dispatcher has yet to reach a barrier. The position of a changefeed's dispatcher outlives its placement,
+// whereas a shard's arrival ends with it.
+func (d *Dispatcher) isBehind(key BarrierKey, isShard bool) bool {
+	if isShard {
+		return !d.HasArrived(key)
+	}
+	return d.Position.Less(key.Before())
+}
+
 // recount computes a barrier's tally from scratch.
 func (d *data) recount(b Barrier) tally {
-	sum := tally{key: b.Key}
+	sum := tally{key: b.Key, ofGroup: b.OfGroup()}
 	for t := range d.participatingTables(b) {
 		for row := range d.DispatchersOfTable(t.ID) {
 			sum = sum.with(row, 1)

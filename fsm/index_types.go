@@ -247,7 +247,8 @@ func (q *positionIndex) first(feed ChangefeedID) (k positionKey, ok bool) {
 type tallies struct{ tree tree.Map[BarrierKey, tally] }
 
 type tally struct {
-	key BarrierKey
+	key     BarrierKey
+	ofGroup bool
 	// members counts the participants, behind the dispatchers that have not reached the key, and unpassed the members that
 	// have not passed it.
 	members, behind, unpassed uint32

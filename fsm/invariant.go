@@ -245,7 +245,7 @@ func (d *data) checkIndexes() error {
 		fresh.indexBarrier(b)
 	}
 	for b := range d.endedBarriers.all() {
-		tree.Set(&fresh.barriersByEnd, b.Seq, b.Key)
+		fresh.indexBarrierRecord(b)
 	}
 	return compareIndexes(&d.derived, &fresh.derived)
 }
@@ -344,7 +344,7 @@ func (d *data) checkBarrier(b Barrier) error {
 	case writing && (!found || !b.heldBy(row) || row.Phase == Absent || row.Phase == Starting):
 		return violated("a permission ends with its holder", "barrier %s: dispatcher %d under epoch %s has ended",
 			b.Key, b.Writer, b.WriterEpoch)
-	case writing && sum.behind > 0:
+	case writing && sum.behind > 0 && !b.OfGroup(): // see checkGroupBarrier
 		return violated("a permission needs all participants at the barrier", "barrier %s: %d are behind", b.Key, sum.behind)
 	case passing && b.Result != BarrierWritten && b.Result != BarrierSkipped:
 		return violated("no dispatcher passes an unwritten barrier", "barrier %s", b.Key)
@@ -379,7 +379,7 @@ func (d *data) checkBarrierOrder() error {
 // checkWatermarks verifies that a watermark precedes its changefeed's open barriers and that no placement starts below it.
 func (d *data) checkWatermarks() error {
 	for b := range d.barriers.all() {
-		if feed, _ := d.ChangefeedByID(b.Key.Changefeed); b.Key.Before().Less(feed.Watermark) {
+		if feed, _ := d.ChangefeedByID(b.Key.Changefeed); b.Key.Before().Less(feed.Watermark) && !b.OfGroup() {
 			return violated("the watermark waits for open barriers", "%s is at %s, barrier %s is open", feed.Name, feed.Watermark, b.Key)
 		}
 	}

@@ -22,7 +22,7 @@ const (
 	// Level7 records which cursors each shard has used, and lets a user park a shard.
 	Level7 = 7
 	// Level8 deletes the text of workers that earlier releases have stored, and stops changefeeds without a pattern from taking new tables.
-	// It is not released yet.
+	// It gives groups barriers and a watermark. It is not released yet.
 	Level8 = 8
 	// MinLevel is the lowest level at which a cluster serves requests. Lower levels are only replayed.
 	MinLevel = Level7
@@ -64,6 +64,8 @@ func (k CommandKind) guardLevel() uint32 {
 		KindHandOver: Level6,
 
 		KindRecordCursors: Level7,
+
+		KindRequestBarrier: Level8, KindCancelBarrier: Level8,
 	}[k])
 }
 

@@ -117,3 +117,6 @@ func (d *data) keepsNotes() bool { return d.atRecordedLevel(Level8) }
 
 // Before, two traces with the same final name gave the changefeed two tables of that name.
 func (d *data) givesNamesOnce() bool { return d.atRecordedLevel(Level8) }
+
+// Before, a group had neither barriers nor a watermark.
+func (d *data) hasGroupBarriers() bool { return d.atLevel(Level8) }

@@ -73,7 +73,7 @@ func (i Influence) String() string {
 func (b BarrierReportKind) String() string {
 	return enumName([]string{
 		BarrierReportWaiting: "waiting", BarrierReportWritten: "written", BarrierReportPassed: "passed",
-		BarrierReportNotBegun: "not-begun", BarrierReportUnknown: "unknown",
+		BarrierReportNotBegun: "not-begun", BarrierReportUnknown: "unknown", BarrierReportFound: "found",
 	}, b)
 }
 
@@ -92,7 +92,9 @@ func (b BarrierResult) String() string {
 
 // String returns the action's name.
 func (b BarrierAction) String() string {
-	return enumName([]string{ActionWrite: "write", ActionPass: "pass"}, b)
+	return enumName([]string{
+		ActionWrite: "write", ActionPass: "pass", ActionArrive: "arrive", ActionFind: "find", ActionHold: "hold", ActionCancel: "cancel",
+	}, b)
 }
 
 // String returns the decision's name.

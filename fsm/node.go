@@ -117,6 +117,9 @@ func (m *RegisterNode) apply(s *State, x entryContext) Verdict {
 	if v := m.checkFailsafe(s); !v.OK() {
 		return v
 	}
+	if v := m.checkBarrierSupport(s); !v.OK() {
+		return v
+	}
 	old, known := s.Node(m.Node)
 	settings, valid := s.configured(old, m.Declared, nil)
 	if !valid.OK() {
@@ -142,8 +145,10 @@ func (m *RegisterNode) apply(s *State, x entryContext) Verdict {
 		ClockClass: m.ClockClass, Protocol: m.Protocol, BootID: m.BootID, LockDevice: m.LockDevice, LockInode: m.LockInode,
 		Draining: old.Draining, DrainSince: old.DrainSince, DrainBy: old.DrainBy, DrainFrom: old.DrainFrom,
 		NodeSettings: settings, Group: m.Group, WarmUpMS: m.WarmUpMS, Resizable: m.Resizable, Receipts: m.Receipts, FailsafeMS: m.FailsafeMS,
+		Barriers: m.Barriers,
 	}
 	s.setNode(n)
+	s.noteBarrierSupport(&n, x)
 	return accepted(nodeFacts(n))
 }
 

@@ -59,6 +59,8 @@ type Work struct {
 	Predecessors Predecessors
 	Cursors      Cursors
 	Notes        Notes
+	// Barrier is set only in a start order.
+	Barrier BarrierNotice
 }
 
 // Orders yields the incarnation's pending orders by dispatcher id: a start for each placement in Starting and a stop for
@@ -79,6 +81,7 @@ func (d *data) order(row Dispatcher) Order {
 	o := Order{Kind: OrderStop, Dispatcher: row.ID, Epoch: row.Epoch, Operator: row.Slot}
 	if row.Phase == Starting {
 		o.Kind, o.Work = OrderStart, d.workOf(row)
+		o.Work.Barrier = d.noticeOf(o.Work.ChangefeedID)
 	}
 	return o
 }
@@ -112,9 +115,16 @@ func shardWork(group *Changefeed, shard *Table) Work {
 const maxPairsPerOrder = 256
 
 // BarrierOrders yields the incarnation's pending barrier orders: a write for each permission it holds, and a pass for
-// placements blocked at a written barrier. Stopping placements get no pass; their stop reports carry their positions.
+// placements blocked at a written barrier. Stopping placements get no pass; their stop reports carry their positions. A group's
+// worker gets at most one order; see groupBarrierOrder.
 func (d *data) BarrierOrders(inc Incarnation) iter.Seq[BarrierOrder] {
 	return func(yield func(BarrierOrder) bool) {
+		if n, _ := d.NodeOf(inc); n.Group != "" {
+			if o := d.groupBarrierOrder(&n); o.Action != 0 {
+				yield(o)
+			}
+			return
+		}
 		for b := range d.barriers.all() {
 			var o BarrierOrder
 			switch {

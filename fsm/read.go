@@ -267,7 +267,7 @@ func (d *data) BarrierRecord(key BarrierKey) (Barrier, bool) {
 	return d.endedBarriers.get(key)
 }
 
-// BarrierRecords yields the retained ended barriers, most recently ended first.
+// BarrierRecords yields the retained ended barriers of changefeeds, most recently ended first.
 func (d *data) BarrierRecords() iter.Seq[Barrier] {
 	return func(yield func(Barrier) bool) {
 		for _, key := range tree.Backward(&d.barriersByEnd) {
@@ -288,17 +288,14 @@ func (d *data) BarrierProgress(key BarrierKey) (members, behind, unpassed int) {
 // BarrierMissing yields the dispatchers that an open barrier is waiting for, in table and key order: those that have not
 // reached it or, once it is written, not passed it. A dispatcher that is being removed need not pass.
 func (d *data) BarrierMissing(b Barrier) iter.Seq[Dispatcher] {
-	goal := b.Key.Before()
+	isMissing := func(row Dispatcher) bool { return row.isBehind(b.Key, b.OfGroup()) }
 	if b.Status == BarrierPassing {
-		goal = b.Key.At
+		isMissing = func(row Dispatcher) bool { return !row.Leaving && row.Position.Less(b.Key.At) }
 	}
 	return func(yield func(Dispatcher) bool) {
 		for t := range d.participatingTables(b) {
 			for row := range d.DispatchersOfTable(t.ID) {
-				if row.Leaving && b.Status == BarrierPassing {
-					continue
-				}
-				if row.Position.Less(goal) && !yield(row) {
+				if isMissing(row) && !yield(row) {
 					return
 				}
 			}

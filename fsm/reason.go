@@ -109,8 +109,14 @@ const (
 	GroupResizing
 	// Feature level 6.
 	GroupProtected
+	// Feature level 8.
+	BarrierOpen
+	BarrierUnsupported
+	BarrierBegun
+	BarrierCompleted
+	BarrierCanceled // only an answer to a report
 
-	lastReason = GroupProtected
+	lastReason = BarrierCanceled
 )
 
 // String returns the stable code.
@@ -144,7 +150,8 @@ func (r Reason) String() string {
 		UnknownGroup: "UNKNOWN_GROUP", GroupExists: "GROUP_EXISTS", GroupPaused: "GROUP_PAUSED", GroupRemoving: "GROUP_REMOVING",
 		UnknownShard: "UNKNOWN_SHARD", ShardParked: "SHARD_PARKED", ShardDispatcher: "SHARD_DISPATCHER", NodeNotEligible: "NODE_NOT_ELIGIBLE",
 		ResizeUnsupported: "RESIZE_UNSUPPORTED", ResizeTooLarge: "RESIZE_TOO_LARGE", GroupResized: "GROUP_RESIZED", GroupResizing: "GROUP_RESIZING",
-		GroupProtected: "GROUP_PROTECTED",
+		GroupProtected: "GROUP_PROTECTED", BarrierOpen: "BARRIER_OPEN", BarrierUnsupported: "BARRIER_UNSUPPORTED",
+		BarrierBegun: "BARRIER_BEGUN", BarrierCompleted: "BARRIER_COMPLETED", BarrierCanceled: "BARRIER_CANCELED",
 	}, r)
 }
 

@@ -80,15 +80,22 @@ func (s *State) setBarrierRecord(b Barrier) {
 	s.meta.LastRecord++
 	b.Seq = s.meta.LastRecord
 	s.endedBarriers.put(&s.hash, b)
-	tree.Set(&s.barriersByEnd, b.Seq, b.Key)
+	s.indexBarrierRecord(b)
 	s.evictBarriers()
+}
+
+// indexBarrierRecord leaves out the records of groups, which have their own retention; see endGroupBarrier.
+func (d *derived) indexBarrierRecord(b Barrier) {
+	if !b.OfGroup() {
+		tree.Set(&d.barriersByEnd, b.Seq, b.Key)
+	}
 }
 
 // evictBarriers evicts the oldest records beyond the retention limit. It keeps those above the watermark of a current run,
 // which a dispatcher may still report.
 func (s *State) evictBarriers() {
 	for range maxEvictions {
-		if s.endedBarriers.len() <= int(s.meta.Policy.KeepBarriers) {
+		if tree.Len(&s.barriersByEnd) <= int(s.meta.Policy.KeepBarriers) {
 			return
 		}
 		seq, key, ok := s.oldestEvictable()

@@ -45,11 +45,12 @@ type Node struct {
 	NodeSettings
 	// Group is the shard group that the incarnation has joined, or empty for a node that runs changefeeds.
 	Group string
-	// WarmUpMS, Resizable, Receipts and FailsafeMS are copied from RegisterNode.
+	// WarmUpMS, Resizable, Receipts, FailsafeMS and Barriers are copied from RegisterNode.
 	WarmUpMS   uint32
 	Resizable  bool
 	Receipts   bool
 	FailsafeMS uint32
+	Barriers   BarrierSupport
 }
 
 // Server is a control-plane server as it announced itself.
@@ -94,11 +95,12 @@ type Changefeed struct {
 	SyncPointAfter Position
 	// Trigger is the dispatcher that reads the source's schema changes. It replicates no rows and is removed last.
 	Trigger DispatcherID
-	// Watermark is the position up to which all changes are downstream. It never decreases within a run.
+	// Watermark is the position up to which all changes are downstream. It never decreases within a run. In a group, its ts is the
+	// number that all shards have reached.
 	Watermark   Position
 	WatermarkAt uint64 // log index of its last advance
-	// Chain is the position of the newest barrier that the trigger has reported. Granted is that of the newest barrier for which
-	// a write permission was granted.
+	// Chain is the position of the newest barrier that the trigger has reported, or that a group has opened. Granted is that of a
+	// changefeed's newest barrier for which a write permission was granted.
 	Chain, Granted Position
 	// StatusAt and StatusBy are the log index and requester of the last status change. Reason, Detail and FailedBy describe
 	// a failure.
@@ -115,7 +117,7 @@ type Changefeed struct {
 	Verification Verification
 	// Placement is zero below level 4.
 	Placement PlacementRules
-	// Group is set if the row is a shard group, which has no source, sink, trigger or positions.
+	// Group is set if the row is a shard group, which has no source, sink or trigger.
 	Group GroupSpec
 	// LagThresholdMS is zero for the default, and below level 4.
 	LagThresholdMS uint64
@@ -299,8 +301,16 @@ type Barrier struct {
 	StuckAt    uint64
 	// Notes lists effects that could not be applied, or explains why the barrier ended unwritten.
 	Notes string
-	// Seq orders records by their end.
+	// Seq orders the records of changefeeds by their end.
 	Seq uint64
+	// The remaining fields are set only for a group's barrier. By has opened it.
+	Name, By string
+	// BegunAt is the log index of the first permission, and GrantedMS and EndedMS are state-machine time.
+	BegunAt, GrantedMS, EndedMS uint64
+	// Arrived is the number of arrivals once those are final, and until then zero.
+	Arrived uint32
+	// Canceling means that the barrier ends as void when its permission does.
+	Canceling bool
 }
 
 // Request is a verdict that is retained to deduplicate retries.

@@ -29,6 +29,7 @@ func (v Verdict) explain() explanation {
 	for _, table := range []map[Reason]func(Facts) explanation{
 		commonSentences(), generationSentences(), serverSentences(), nodeSentences(), changefeedSentences(), operatorSentences(),
 		spanSentences(), barrierSentences(), revocationSentences(), placementSentences(), groupSentences(), resizeSentences(),
+		groupBarrierSentences(),
 	} {
 		if format, ok := table[v.Reason]; ok {
 			return format(v.Facts)
@@ -85,6 +86,8 @@ func (v Verdict) ItemOutcome(i int) (Item, string) {
 
 func (f Facts) acceptedSentence() string {
 	switch {
+	case f.At.Stage != 0 && f.BarrierName() != "":
+		return fmt.Sprintf("barrier %s of group %s is %s", f.BarrierName(), f.Changefeed, f.Detail)
 	case f.At.Stage != 0 && f.Permission != 0:
 		return fmt.Sprintf("the barrier of changefeed %s at %s is decided", f.Changefeed, f.At)
 	case f.Operator != 0 && f.Result != 0:
@@ -375,6 +378,10 @@ func operatorSentences() map[Reason]func(Facts) explanation {
 				"not split, merged or removed", f.Dispatcher, f.Changefeed)
 		},
 		BarrierWriting: func(f Facts) explanation {
+			if f.BarrierName() != "" {
+				return says("the shard is running the action of barrier %s on worker %s", f.BarrierName(), f.Node).
+					next("retry after: weir group barrier --wait-only %s", GroupArguments(f.Changefeed, f.BarrierName()))
+			}
 			return says("dispatcher %d on node %s may be writing the barrier of changefeed %s at %s (permission %d)",
 				f.Dispatcher, f.Node, f.Changefeed, f.At, f.Permission).
 				next("retry when it is written: weir barrier get %s %s", f.Changefeed, f.At)
@@ -423,6 +430,10 @@ func spanSentences() map[Reason]func(Facts) explanation {
 func barrierSentences() map[Reason]func(Facts) explanation {
 	return map[Reason]func(Facts) explanation{
 		UnknownBarrier: func(f Facts) explanation {
+			if f.BarrierName() != "" {
+				return says("group %s has no barrier %+q among its last %d", f.Changefeed, f.BarrierName(), KeptGroupBarriers).
+					next("list them with: weir group barriers %s", f.Changefeed)
+			}
 			return says("changefeed %s has no open barrier at %s in run %d", f.Changefeed, f.At, f.Run).
 				next("list them with: weir barrier list")
 		},

@@ -32,6 +32,7 @@ const (
 	SectionWarmUpFailures // empty below level 6
 	SectionWorkerLosses   // empty below level 6
 	SectionShardLosses    // empty below level 6
+	SectionArrivals       // empty below level 8
 )
 
 // String returns the section's name.
@@ -42,6 +43,7 @@ func (s Section) String() string {
 		SectionFinished: "finished", SectionRequests: "requests", SectionHistory: "history", SectionBarriers: "barriers",
 		SectionBarrierRecords: "barrier-records", SectionRevocations: "revocations", SectionPins: "pins", SectionStragglers: "stragglers",
 		SectionWarmUpFailures: "warm-up-failures", SectionWorkerLosses: "worker-losses", SectionShardLosses: "shard-losses",
+		SectionArrivals: "arrivals",
 	}, s)
 }
 
@@ -56,7 +58,8 @@ func (v *View) Rows() iter.Seq2[Section, []byte] {
 			emitDispatchers(v, yield) && emit(&v.operators, yield) && emit(&v.finishedOps, yield) &&
 			emit(&v.requests, yield) && emit(&v.history, yield) &&
 			emit(&v.barriers, yield) && emit(&v.endedBarriers, yield) && emit(&v.revocations, yield) && emit(&v.pins, yield) &&
-			emit(&v.stragglers, yield) && emit(&v.warmUpFailures, yield) && emit(&v.workerLosses, yield) && emit(&v.shardLosses, yield)
+			emit(&v.stragglers, yield) && emit(&v.warmUpFailures, yield) && emit(&v.workerLosses, yield) && emit(&v.shardLosses, yield) &&
+			emit(&v.arrivals, yield)
 	}
 }
 
@@ -144,7 +147,7 @@ func (b *Builder) add(section Section, c *wire.Coder) error {
 	case SectionBarriers:
 		return decodeRow(s, &s.barriers, c, s.indexBarrier)
 	case SectionBarrierRecords:
-		return decodeRow(s, &s.endedBarriers, c, func(b Barrier) { tree.Set(&s.barriersByEnd, b.Seq, b.Key) })
+		return decodeRow(s, &s.endedBarriers, c, s.indexBarrierRecord)
 	case SectionRevocations:
 		return decodeRow(s, &s.revocations, c, nil)
 	case SectionPins:
@@ -157,6 +160,8 @@ func (b *Builder) add(section Section, c *wire.Coder) error {
 		return decodeRow(s, &s.workerLosses, c, nil)
 	case SectionShardLosses:
 		return decodeRow(s, &s.shardLosses, c, nil)
+	case SectionArrivals:
+		return decodeRow(s, &s.arrivals, c, nil)
 	default:
 		return fmt.Errorf("%w: unknown section %d", ErrRows, section)
 	}

@@ -52,6 +52,7 @@ type data struct {
 	warmUpFailures rowset[WarmUpSubject, WarmUpFailure]
 	workerLosses   rowset[pair, WorkerLoss]
 	shardLosses    rowset[DispatcherID, ShardLoss]
+	arrivals       rowset[arrivalKey, Arrival]
 
 	derived
 }
@@ -140,7 +141,8 @@ func newData() data {
 		workerLosses: newRowset(SectionWorkerLosses, comparePairs, func(r WorkerLoss) pair { return r.key() }, (*WorkerLoss).code),
 		shardLosses: newRowset(SectionShardLosses, cmp.Compare[DispatcherID],
 			func(r ShardLoss) DispatcherID { return r.Shard }, (*ShardLoss).code),
-		derived: newDerived(),
+		arrivals: newRowset(SectionArrivals, compareArrivalKeys, Arrival.key, (*Arrival).code),
+		derived:  newDerived(),
 	}
 }
 
@@ -187,7 +189,7 @@ func (d *data) cloneData() data {
 		requests: d.requests.clone(), history: d.history.clone(), barriers: d.barriers.clone(), endedBarriers: d.endedBarriers.clone(),
 		revocations: d.revocations.clone(), pins: d.pins.clone(), stragglers: d.stragglers.clone(),
 		warmUpFailures: d.warmUpFailures.clone(), workerLosses: d.workerLosses.clone(), shardLosses: d.shardLosses.clone(),
-		derived: d.cloneDerived(),
+		arrivals: d.arrivals.clone(), derived: d.cloneDerived(),
 	}
 }
 
@@ -233,6 +235,7 @@ func (d *data) ownScratch() {
 	d.barriers.scratch, d.endedBarriers.scratch = new(Barrier), new(Barrier)
 	d.revocations.scratch, d.pins.scratch, d.stragglers.scratch = new(Revocation), new(pin), new(Straggler)
 	d.warmUpFailures.scratch, d.workerLosses.scratch, d.shardLosses.scratch = new(WarmUpFailure), new(WorkerLoss), new(ShardLoss)
+	d.arrivals.scratch = new(Arrival)
 	d.hash.coder = wire.Coder{}
 }
 

@@ -12,13 +12,17 @@ package fsm
 //   - A dispatcher that is in no running set limits the watermark to its stored position.
 //   - An open barrier limits the watermark to the position just before it.
 //
+// A group's watermark is the lowest of the numbers that its shards report. A successor reports its own number, so a shard that is in no
+// running set holds the watermark where it is. The group's barriers have nothing to do with it.
+//
 // "Checkpoint" in the names of commands and reasons means the watermark.
 
 func (m *AdvanceCheckpoint) apply(s *State, x entryContext) Verdict {
 	feed, ok := s.ChangefeedByID(m.Changefeed)
 	f := Facts{Changefeed: feed.Name, ChangefeedID: feed.ID, Run: feed.Run, At: feed.Watermark}
+	hasWatermark := ok && (!feed.IsGroup() || s.hasGroupBarriers())
 	switch {
-	case !ok || feed.IsGroup() || feed.Run != m.Run || feed.Status == ChangefeedIsRemoving || feed.Status == ChangefeedIsCreating:
+	case !hasWatermark || feed.Run != m.Run || feed.Status == ChangefeedIsRemoving || feed.Status == ChangefeedIsCreating:
 		return rejected(StaleCheckpoint, f)
 	case !m.To.Valid():
 		return malformed("the position has no such stage")
@@ -69,7 +73,10 @@ func (d *data) CheckpointBound(feed Changefeed) (Position, Facts) {
 	f := Facts{Changefeed: feed.Name, ChangefeedID: feed.ID, Run: feed.Run}
 	if k, ok := d.withoutMinimum.first(feed.ID); ok {
 		row, _ := d.Dispatcher(k.id)
-		bound = feed.Watermark.Max(k.at)
+		bound = feed.Watermark
+		if !feed.IsGroup() {
+			bound = bound.Max(k.at)
+		}
 		f.Dispatcher, f.Epoch, f.Incarnation, f.Operator = row.ID, row.Epoch, row.Incarnation, row.Slot
 		f.Detail = row.Phase.String()
 		if n, ok := d.NodeOf(row.Incarnation); ok {
@@ -77,7 +84,7 @@ func (d *data) CheckpointBound(feed Changefeed) (Position, Facts) {
 		}
 	}
 	for b := range d.Barriers(feed.ID) {
-		if before := feed.Watermark.Max(b.Key.Before()); before.Less(bound) {
+		if before := feed.Watermark.Max(b.Key.Before()); before.Less(bound) && !b.OfGroup() {
 			bound = before
 			f = Facts{
 				Changefeed: feed.Name, ChangefeedID: feed.ID, Run: feed.Run, Permission: b.Permission,

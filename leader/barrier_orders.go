@@ -3,6 +3,7 @@ package leader
 import (
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fence/clock"
@@ -21,27 +22,49 @@ type sentBarrier struct {
 // order for the node.
 func (g *orderQueue) barriers(view *fsm.View, inc fsm.Incarnation, now clock.Reading) (orders []fsm.BarrierOrder, wanted bool) {
 	for o := range view.BarrierOrders(inc) {
-		wanted = true
+		wanted = wanted || !isResult(&o)
 		if len(orders) == barriersPerRound {
 			g.dirty = true // the rest follows in the next round
 			break
 		}
 		before, sent := g.sentBarriers[o.Key]
-		if sent && covers(&before.order, &o) && clock.MinElapsed(before.at, now) < retransmitEvery {
-			before.round = g.round
-			g.sentBarriers[o.Key] = before
-			g.trackOldest(before.sendRecord)
-			continue
+		if !sent || !covers(&before.order, &o) || isDueAgain(&o, clock.MinElapsed(before.at, now)) {
+			before = sentBarrier{o, sendRecord{at: now}}
+			orders = append(orders, withArrivals(view, o))
 		}
-		m := sendRecord{at: now, round: g.round}
-		g.sentBarriers[o.Key] = sentBarrier{o, m}
-		g.trackOldest(m)
-		orders = append(orders, o)
+		before.round = g.round
+		g.sentBarriers[o.Key] = before
+		if !isResult(&o) && !isAction(&o) { // the ticks cause enough rounds for an action
+			g.trackOldest(before.sendRecord)
+		}
 	}
 	if !g.dirty {
 		maps.DeleteFunc(g.sentBarriers, func(_ fsm.BarrierKey, t sentBarrier) bool { return t.round != g.round })
 	}
 	return orders, wanted
+}
+
+// isResult reports whether the order says how a group's newest barrier has ended. No report ends that order, so a session gets it
+// once. A worker that still waits learns the same from the response to its next report.
+func isResult(o *fsm.BarrierOrder) bool {
+	return o.Name != "" && (o.Action == fsm.ActionPass || o.Action == fsm.ActionCancel)
+}
+
+func isAction(o *fsm.BarrierOrder) bool { return o.Name != "" && o.Action == fsm.ActionWrite }
+
+func isDueAgain(o *fsm.BarrierOrder, elapsed time.Duration) bool {
+	if isAction(o) {
+		return elapsed >= retransmitActionEvery
+	}
+	return !isResult(o) && elapsed >= retransmitEvery
+}
+
+func withArrivals(view *fsm.View, o fsm.BarrierOrder) fsm.BarrierOrder {
+	if isAction(&o) {
+		b, _ := view.Barrier(o.Key)
+		o.Arrivals = slices.Collect(view.Arrivals(b))
+	}
+	return o
 }
 
 // covers reports whether o has nothing that the earlier order lacked. A pass order shrinks as its dispatchers report, and need

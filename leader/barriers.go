@@ -20,30 +20,29 @@ import (
 // barrierInbox queues one node's barrier reports. It drops messages when full, because nodes retransmit.
 type barrierInbox struct {
 	queue []session.BarrierReport
-	pairs int // in the queue
+	// The totals of the queue.
+	pairs, bytes int
 }
 
 func (b *barrierInbox) put(m session.BarrierReport) {
 	n := pairsIn(&m)
-	if len(b.queue) >= maxQueuedBarrierMessages || b.pairs+n > maxQueuedReports {
+	isFull := len(b.queue) >= maxQueuedBarrierMessages || b.bytes >= maxQueuedBarrierBytes
+	if isFull || b.pairs+n > maxQueuedReports {
 		return
 	}
 	b.queue = append(b.queue, m)
-	b.pairs += n
+	b.pairs, b.bytes = b.pairs+n, b.bytes+bytesIn(&m)
 }
 
 // take dequeues as many messages as fit into one log entry, and at least one if any is queued.
 func (b *barrierInbox) take() []session.BarrierReport {
 	n, size := 0, 0
 	for n < len(b.queue) {
-		for i := range b.queue[n].Reports {
-			rep := &b.queue[n].Reports[i]
-			size += sizeOf(rep) + len(rep.Pairs)*pairSize
-		}
-		if n > 0 && size > reportBytes {
+		bytes := bytesIn(&b.queue[n])
+		if size += bytes; n > 0 && size > reportBytes {
 			break
 		}
-		b.pairs -= pairsIn(&b.queue[n])
+		b.pairs, b.bytes = b.pairs-pairsIn(&b.queue[n]), b.bytes-bytes
 		n++
 	}
 	out := b.queue[:n:n]
@@ -58,12 +57,23 @@ func pairsIn(m *session.BarrierReport) (n int) {
 	return n
 }
 
+func bytesIn(m *session.BarrierReport) (n int) {
+	for i := range m.Reports {
+		rep := &m.Reports[i]
+		n += sizeOf(rep) + len(rep.Pairs)*pairSize
+		for _, value := range rep.Values {
+			n += len(value)
+		}
+	}
+	return n
+}
+
 // pairSize and traceSize are upper bounds on the encoded sizes of a pair and of a table's trace, in bytes.
 const pairSize, traceSize = 20, 12
 
-// sizeOf returns an upper bound on the encoded size of a report without its pairs, in bytes.
+// sizeOf returns an upper bound on the encoded size of a report without its pairs and values, in bytes.
 func sizeOf(rep *fsm.BarrierReport) int {
-	n := 2*reportOverhead + len(rep.Spec.Schema) + len(rep.Spec.Statement) + len(rep.Except)*pairSize/2 + len(rep.Spec.Traces)*traceSize
+	n := 2*reportOverhead + len(rep.Name) + len(rep.Spec.Schema) + len(rep.Spec.Statement) + len(rep.Except)*pairSize/2 + len(rep.Spec.Traces)*traceSize
 	for _, refs := range [][]fsm.TableRef{rep.Spec.Tables, rep.Spec.Drop} {
 		for _, t := range refs {
 			n += len(t.Schema) + len(t.Name) + 4
@@ -135,6 +145,9 @@ func prepareResponse(view *fsm.View, inc fsm.Incarnation, m *session.BarrierRepo
 	resp := &pendingResponse{seq: m.Seq, index: view.Meta().Index}
 	for i := range m.Reports {
 		rep := &m.Reports[i]
+		if view.Meta().Level < fsm.Level8 && (rep.Name != "" || len(rep.Values) > 0) { // an older server could not decode them
+			rep.Name, rep.Values = "", nil
+		}
 		if rep.All {
 			result, decided := proposal.final(view.BarrierAnswerAll(inc, rep))
 			resp.results = append(resp.results, result)
@@ -144,11 +157,11 @@ func prepareResponse(view *fsm.View, inc fsm.Incarnation, m *session.BarrierRepo
 			continue
 		}
 		answers := view.BarrierAnswers(inc, rep)
-		for j, p := range rep.Pairs {
+		for j := range rep.Pairs {
 			result, decided := proposal.final(answers[j])
 			resp.results = append(resp.results, result)
 			if !decided {
-				proposal.addPair(rep, p, resp, len(resp.results)-1)
+				proposal.addPair(rep, j, resp, len(resp.results)-1)
 			}
 		}
 	}
@@ -214,27 +227,31 @@ func (a *barrierProposal) addAll(rep *fsm.BarrierReport, resp *pendingResponse, 
 	a.slots = append(a.slots, resultSlot{resp, at, len(a.commands) - 1})
 }
 
-func (a *barrierProposal) addPair(rep *fsm.BarrierReport, p fsm.Pair, resp *pendingResponse, at int) {
-	if a.last != rep || a.size+pairSize > reportBytes {
+func (a *barrierProposal) addPair(rep *fsm.BarrierReport, pair int, resp *pendingResponse, at int) {
+	size := pairSize + len(rep.ValueOf(pair))
+	if a.last != rep || a.size+size > reportBytes {
 		a.begin(rep)
 	}
 	c := a.commands[len(a.commands)-1]
 	mine := &c.Reports[len(c.Reports)-1]
-	mine.Pairs = append(mine.Pairs, p)
-	a.size += pairSize
+	mine.Pairs = append(mine.Pairs, rep.Pairs[pair])
+	if len(rep.Values) > 0 {
+		mine.Values = append(mine.Values, rep.ValueOf(pair))
+	}
+	a.size += size
 	a.slots = append(a.slots, resultSlot{resp, at, len(a.commands) - 1})
 }
 
 // begin adds a report without pairs, to a new command if the last one has no room.
 func (a *barrierProposal) begin(rep *fsm.BarrierReport) {
 	size := sizeOf(rep)
-	if len(a.commands) == 0 || a.size+size+pairSize > reportBytes {
+	if len(a.commands) == 0 || a.size+size+pairSize+fsm.MaxArrivalValue > reportBytes {
 		a.commands = append(a.commands, &fsm.ReportBarrier{Node: a.node, Incarnation: a.inc})
 		a.size = 0
 	}
 	c := a.commands[len(a.commands)-1]
 	part := *rep
-	part.Pairs = nil
+	part.Pairs, part.Values = nil, nil
 	c.Reports = append(c.Reports, part)
 	a.last, a.size = rep, a.size+size
 }

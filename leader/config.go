@@ -99,6 +99,8 @@ const (
 	reconcileEvery = 20 * time.Millisecond
 	// retransmitEvery is the retransmission interval of outstanding orders.
 	retransmitEvery = 500 * time.Millisecond
+	// retransmitActionEvery applies instead to the order for a group's action, which can have megabytes and last for minutes.
+	retransmitActionEvery = 5 * time.Second
 	// After a round that took t, the reconcile loop sleeps for at least idleFactor*t. This bounds its CPU use under a large
 	// backlog.
 	idleFactor = 3
@@ -120,6 +122,7 @@ const (
 	maxQueuedReports = 1 << 16
 	// maxQueuedBarrierMessages limits each of a session's queues of barrier reports, responses and polls.
 	maxQueuedBarrierMessages = 1_024
+	maxQueuedBarrierBytes    = 8 << 20
 	// barriersPerMessage and barriersPerRound limit a session's barrier orders per message and per reconcile round.
 	barriersPerMessage = 16
 	barriersPerRound   = 256

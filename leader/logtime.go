@@ -60,9 +60,9 @@ func waitsForTime(view *fsm.View) bool {
 	if view.OperatorCount() > 0 || view.HoldLeftMS() > 0 || view.Meta().RequestFloorMS > view.RequestTimeMS() {
 		return true
 	}
-	for feed := range view.Changefeeds() {
+	for feed := range view.ChangefeedsAndGroups() {
 		for b := range view.Barriers(feed.ID) {
-			if feed.Status == fsm.ChangefeedRunning && b.StuckAt == 0 {
+			if feed.Status == fsm.ChangefeedRunning && b.StuckAt == 0 && (!b.OfGroup() || !b.Begun()) {
 				return true
 			}
 		}

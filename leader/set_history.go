@@ -45,7 +45,7 @@ func newSetHistory() *setHistory {
 	return &setHistory{versions: make(map[fsm.ChangefeedID][]setVersion)}
 }
 
-// proposing records the additions of reports that are about to be proposed. A group has no watermark, so it needs none.
+// proposing records the additions of reports that are about to be proposed. A group needs none; see watermarks.go.
 func (s *setHistory) proposing(view *fsm.View, reports []fsm.PlacementReport) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

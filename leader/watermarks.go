@@ -22,6 +22,9 @@ import (
 // A minimum is valid only for the set over which it was taken. The command therefore includes each node's set hash, and Apply
 // rejects it if a set has changed. If a heartbeat describes an earlier set, setHistory converts its minimum.
 //
+// A group's watermark advances in the same way, from the numbers that its shards report. A shard that joins a set has not reported
+// one yet, so there is nothing to convert, and only a minimum over the current set counts.
+//
 // The holder of a watermark is whichever of these limits it. The leader records it for status displays.
 
 // HolderKind classifies what holds back a watermark.
@@ -62,7 +65,8 @@ func (k HolderKind) String() string {
 // Holder identifies what holds back a changefeed's watermark.
 type Holder struct {
 	Kind HolderKind
-	// Dispatcher and Phase are set for a dispatcher, Barrier for a barrier, and Node and Incarnation if a node is involved.
+	// Dispatcher and Phase are set for a dispatcher, Barrier for a barrier, and Node and Incarnation if a node is involved. A group's
+	// worker also names its slowest shard in Dispatcher.
 	Dispatcher  fsm.DispatcherID
 	Phase       fsm.Phase
 	Barrier     fsm.BarrierKey
@@ -107,7 +111,10 @@ func (r *leaderTerm) watermarkLoop(ctx context.Context) error {
 func (r *leaderTerm) checkpointCommands(view *fsm.View, only []fsm.ChangefeedID, all bool) []fsm.Command {
 	var commands []fsm.Command
 	now, holders := r.cfg.Clock.Now(), make(map[fsm.ChangefeedID]holderRecord)
-	for feed := range view.Changefeeds() {
+	for feed := range view.ChangefeedsAndGroups() {
+		if feed.IsGroup() && view.Meta().Level < fsm.Level8 {
+			continue
+		}
 		if feed.Status == fsm.ChangefeedIsRemoving || feed.Status == fsm.ChangefeedIsCreating || (!all && !slices.Contains(only, feed.ID)) {
 			continue
 		}
@@ -127,7 +134,7 @@ func (r *leaderTerm) bound(view *fsm.View, feed fsm.Changefeed) (*fsm.AdvanceChe
 	to, holder := storedBound(view, feed)
 	cmd := &fsm.AdvanceCheckpoint{Changefeed: feed.ID, Run: feed.Run}
 	for inc := range view.RunningIncarnations(feed.ID) {
-		least, node := r.nodeMinimum(view, feed.ID, inc)
+		least, node := r.nodeMinimum(view, &feed, inc)
 		if node.Kind != HolderNode {
 			return nil, node
 		}
@@ -154,26 +161,32 @@ func storedBound(view *fsm.View, feed fsm.Changefeed) (fsm.Position, Holder) {
 		return at, h
 	}
 	for b := range view.Barriers(feed.ID) {
-		h.Kind, h.Barrier = HolderBarrier, b.Key
+		if !b.OfGroup() {
+			h.Kind, h.Barrier = HolderBarrier, b.Key
+		}
 		break
 	}
 	return at, h
 }
 
 // nodeMinimum returns the minimum position of a changefeed's running set on a node, as of its latest heartbeat.
-func (r *leaderTerm) nodeMinimum(view *fsm.View, feed fsm.ChangefeedID, inc fsm.Incarnation) (fsm.Position, Holder) {
+func (r *leaderTerm) nodeMinimum(view *fsm.View, feed *fsm.Changefeed, inc fsm.Incarnation) (fsm.Position, Holder) {
 	n, _ := view.NodeOf(inc)
 	h := Holder{Kind: HolderUnheard, Node: n.Name, Incarnation: inc}
 	c := r.peer(inc)
 	if c == nil {
 		return fsm.Position{}, h
 	}
-	c.history.record(view, feed, inc)
-	set, heard := c.runningSet(feed)
-	_, hash := view.RunningSet(feed, inc)
+	set, heard := c.runningSet(feed.ID)
+	_, hash := view.RunningSet(feed.ID, inc)
 	least, known := set.Minimum, heard && set.SetHash == hash
-	if heard && !known {
-		least, known = c.history.currentMinimum(set)
+	if feed.IsGroup() {
+		h.Dispatcher = set.Slowest
+	} else {
+		c.history.record(view, feed.ID, inc)
+		if heard && !known {
+			least, known = c.history.currentMinimum(set)
+		}
 	}
 	switch {
 	case known:

@@ -82,6 +82,15 @@ type Config struct {
 	// Lag reports a shard whose work waits for too long, whatever the cause. Set it in every worker that polls.
 	Lag Lag
 
+	// OnBarrier is the group's action. When all shards have arrived at a barrier, one owner calls it, and the others wait until it has
+	// succeeded. It is called again after an error, and on another shard if that owner is lost, so write with shardsql.Once.
+	OnBarrier func(ctx context.Context, s *Shard, b Barrier) error
+	// ArrivalValue returns the value with which the polls of package shardsql arrive at a barrier. It is called once the shard's
+	// transactions have ended, and may only read. The default value is empty.
+	ArrivalValue func(ctx context.Context, s *Shard) (string, error)
+	// NoBarriers makes the cluster reject the group's barriers while this worker runs. Package service and weir run set it.
+	NoBarriers bool
+
 	// WarmUp loads a shard's state, which the handler gets from [Shard.Warmed]. In a planned move it is called while the previous owner
 	// still works, and a failure cancels the move. It has no token, so it must not write, and the handler must catch up with later writes.
 	// After a failover, it is called just before the handler. ctx ends when the state is no longer needed: the move has been canceled,
@@ -145,6 +154,8 @@ func (c Config) Validate() error {
 		return advice.Errorf("the lease is %v", c.Lease).Next("set it from %v to %v", fence.MinLease, fence.MaxLease)
 	case c.WarmUpTimeout < time.Millisecond || c.WarmUpTimeout > fsm.MaxWarmUpMS*time.Millisecond:
 		return advice.Errorf("the timeout of a warm-up is %v", c.WarmUpTimeout).Next("set it from 1ms to 10m")
+	case c.NoBarriers && (c.OnBarrier != nil || c.ArrivalValue != nil):
+		return errors.New("BARRIER_UNSUPPORTED: a service, or another worker with NoBarriers, cannot have OnBarrier or ArrivalValue")
 	case c.StopGrace < 0 || c.MaxWrite < 0 || c.ProgressDeadline < 0:
 		return errors.New("the stop grace, the progress deadline and the maximum write time must not be negative")
 	}

@@ -132,6 +132,7 @@ func newWorker(ctx context.Context, dialer *groupDialer, handler Handler) (*work
 		},
 	}
 	w.ReportsReady, w.ForbidDDL, w.Store, w.Lag = config.ReportsReady, config.ForbidDDL, config.Failsafe.store(), config.Lag.forWorker()
+	config.useBarriers(w)
 	var warmUpTimeout time.Duration
 	if config.WarmUp != nil {
 		warmUpTimeout = config.WarmUpTimeout
@@ -155,7 +156,7 @@ func newWorker(ctx context.Context, dialer *groupDialer, handler Handler) (*work
 		Resizable: config.Resizable, Receipts: config.Receipts, Lock: exitproof.Identity{BootID: dialer.proof.bootID},
 		Dialer: dialer, Timing: timing, MinHeartbeat: timing.Heartbeat, MaxHeartbeat: config.maxHeartbeat(), WaitForName: waitForName,
 		Callee: "handler", Logger: config.Logger, Clock: config.Clock, Failsafe: config.Failsafe.Limit, Traffic: trafficReports(config.Traffic, w.Name),
-		Watchers:    w.Watchers,
+		Watchers: w.Watchers, HasPositions: w.HasPositions, Barriers: config.barrierSupport(),
 		NewWorkload: func(inc *noderuntime.Incarnation) noderuntime.Workload { return w.Workload(ctx, inc) },
 		Limits: noderuntime.Limits{
 			StopGrace: promptStop, StopDeadline: config.StopGrace + fence.EffectWait(config.MaxWrite, clock.Monotonic),

@@ -1243,6 +1243,77 @@ func (x *DecideBarrierResponse) GetHeader() *ResponseHeader {
 	return nil
 }
 
+// Arrival is the value with which a shard has arrived at its group's barrier.
+type Arrival struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Shard string                 `protobuf:"bytes,1,opt,name=shard,proto3" json:"shard,omitempty"`
+	// The shard has the keys whose hash, modulo this count, is its name; 0 for a named shard.
+	Count uint32 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
+	Value string `protobuf:"bytes,3,opt,name=value,proto3" json:"value,omitempty"`
+	// The fencing token of the owner that has arrived.
+	Token         uint64 `protobuf:"varint,4,opt,name=token,proto3" json:"token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Arrival) Reset() {
+	*x = Arrival{}
+	mi := &file_weir_v1_barriers_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Arrival) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Arrival) ProtoMessage() {}
+
+func (x *Arrival) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_barriers_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Arrival.ProtoReflect.Descriptor instead.
+func (*Arrival) Descriptor() ([]byte, []int) {
+	return file_weir_v1_barriers_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *Arrival) GetShard() string {
+	if x != nil {
+		return x.Shard
+	}
+	return ""
+}
+
+func (x *Arrival) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *Arrival) GetValue() string {
+	if x != nil {
+		return x.Value
+	}
+	return ""
+}
+
+func (x *Arrival) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
 var File_weir_v1_barriers_proto protoreflect.FileDescriptor
 
 const file_weir_v1_barriers_proto_rawDesc = "" +
@@ -1351,7 +1422,12 @@ const file_weir_v1_barriers_proto_rawDesc = "" +
 	"permission\x124\n" +
 	"\bdecision\x18\x06 \x01(\x0e2\x18.weir.v1.BarrierDecisionR\bdecision\"H\n" +
 	"\x15DecideBarrierResponse\x12/\n" +
-	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header*e\n" +
+	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\"a\n" +
+	"\aArrival\x12\x14\n" +
+	"\x05shard\x18\x01 \x01(\tR\x05shard\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\rR\x05count\x12\x14\n" +
+	"\x05value\x18\x03 \x01(\tR\x05value\x12\x14\n" +
+	"\x05token\x18\x04 \x01(\x04R\x05token*e\n" +
 	"\tInfluence\x12\x19\n" +
 	"\x15INFLUENCE_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10INFLUENCE_TABLES\x10\x01\x12\x14\n" +
@@ -1393,7 +1469,7 @@ func file_weir_v1_barriers_proto_rawDescGZIP() []byte {
 }
 
 var file_weir_v1_barriers_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_weir_v1_barriers_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_weir_v1_barriers_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_weir_v1_barriers_proto_goTypes = []any{
 	(Influence)(0),                // 0: weir.v1.Influence
 	(BarrierStatus)(0),            // 1: weir.v1.BarrierStatus
@@ -1409,42 +1485,43 @@ var file_weir_v1_barriers_proto_goTypes = []any{
 	(*GetBarrierResponse)(nil),    // 11: weir.v1.GetBarrierResponse
 	(*DecideBarrierRequest)(nil),  // 12: weir.v1.DecideBarrierRequest
 	(*DecideBarrierResponse)(nil), // 13: weir.v1.DecideBarrierResponse
-	(*TableRef)(nil),              // 14: weir.v1.TableRef
-	(*TableSpec)(nil),             // 15: weir.v1.TableSpec
-	(*Span)(nil),                  // 16: weir.v1.Span
-	(Phase)(0),                    // 17: weir.v1.Phase
-	(*Position)(nil),              // 18: weir.v1.Position
-	(*ReadOptions)(nil),           // 19: weir.v1.ReadOptions
-	(*ResponseHeader)(nil),        // 20: weir.v1.ResponseHeader
-	(*RequestHeader)(nil),         // 21: weir.v1.RequestHeader
+	(*Arrival)(nil),               // 14: weir.v1.Arrival
+	(*TableRef)(nil),              // 15: weir.v1.TableRef
+	(*TableSpec)(nil),             // 16: weir.v1.TableSpec
+	(*Span)(nil),                  // 17: weir.v1.Span
+	(Phase)(0),                    // 18: weir.v1.Phase
+	(*Position)(nil),              // 19: weir.v1.Position
+	(*ReadOptions)(nil),           // 20: weir.v1.ReadOptions
+	(*ResponseHeader)(nil),        // 21: weir.v1.ResponseHeader
+	(*RequestHeader)(nil),         // 22: weir.v1.RequestHeader
 }
 var file_weir_v1_barriers_proto_depIdxs = []int32{
-	14, // 0: weir.v1.TableRename.from:type_name -> weir.v1.TableRef
-	14, // 1: weir.v1.TableRename.to:type_name -> weir.v1.TableRef
+	15, // 0: weir.v1.TableRename.from:type_name -> weir.v1.TableRef
+	15, // 1: weir.v1.TableRename.to:type_name -> weir.v1.TableRef
 	0,  // 2: weir.v1.BarrierSpec.influence:type_name -> weir.v1.Influence
-	14, // 3: weir.v1.BarrierSpec.tables:type_name -> weir.v1.TableRef
-	14, // 4: weir.v1.BarrierSpec.drop:type_name -> weir.v1.TableRef
-	15, // 5: weir.v1.BarrierSpec.add:type_name -> weir.v1.TableSpec
+	15, // 3: weir.v1.BarrierSpec.tables:type_name -> weir.v1.TableRef
+	15, // 4: weir.v1.BarrierSpec.drop:type_name -> weir.v1.TableRef
+	16, // 5: weir.v1.BarrierSpec.add:type_name -> weir.v1.TableSpec
 	4,  // 6: weir.v1.BarrierSpec.rename:type_name -> weir.v1.TableRename
-	16, // 7: weir.v1.BarrierMissing.span:type_name -> weir.v1.Span
-	17, // 8: weir.v1.BarrierMissing.phase:type_name -> weir.v1.Phase
-	18, // 9: weir.v1.BarrierMissing.position:type_name -> weir.v1.Position
-	18, // 10: weir.v1.Barrier.at:type_name -> weir.v1.Position
+	17, // 7: weir.v1.BarrierMissing.span:type_name -> weir.v1.Span
+	18, // 8: weir.v1.BarrierMissing.phase:type_name -> weir.v1.Phase
+	19, // 9: weir.v1.BarrierMissing.position:type_name -> weir.v1.Position
+	19, // 10: weir.v1.Barrier.at:type_name -> weir.v1.Position
 	5,  // 11: weir.v1.Barrier.spec:type_name -> weir.v1.BarrierSpec
 	1,  // 12: weir.v1.Barrier.status:type_name -> weir.v1.BarrierStatus
 	2,  // 13: weir.v1.Barrier.result:type_name -> weir.v1.BarrierResult
 	6,  // 14: weir.v1.Barrier.missing:type_name -> weir.v1.BarrierMissing
-	19, // 15: weir.v1.ListBarriersRequest.read:type_name -> weir.v1.ReadOptions
-	20, // 16: weir.v1.ListBarriersResponse.header:type_name -> weir.v1.ResponseHeader
+	20, // 15: weir.v1.ListBarriersRequest.read:type_name -> weir.v1.ReadOptions
+	21, // 16: weir.v1.ListBarriersResponse.header:type_name -> weir.v1.ResponseHeader
 	7,  // 17: weir.v1.ListBarriersResponse.barriers:type_name -> weir.v1.Barrier
-	19, // 18: weir.v1.GetBarrierRequest.read:type_name -> weir.v1.ReadOptions
-	18, // 19: weir.v1.GetBarrierRequest.at:type_name -> weir.v1.Position
-	20, // 20: weir.v1.GetBarrierResponse.header:type_name -> weir.v1.ResponseHeader
+	20, // 18: weir.v1.GetBarrierRequest.read:type_name -> weir.v1.ReadOptions
+	19, // 19: weir.v1.GetBarrierRequest.at:type_name -> weir.v1.Position
+	21, // 20: weir.v1.GetBarrierResponse.header:type_name -> weir.v1.ResponseHeader
 	7,  // 21: weir.v1.GetBarrierResponse.barrier:type_name -> weir.v1.Barrier
-	21, // 22: weir.v1.DecideBarrierRequest.header:type_name -> weir.v1.RequestHeader
-	18, // 23: weir.v1.DecideBarrierRequest.at:type_name -> weir.v1.Position
+	22, // 22: weir.v1.DecideBarrierRequest.header:type_name -> weir.v1.RequestHeader
+	19, // 23: weir.v1.DecideBarrierRequest.at:type_name -> weir.v1.Position
 	3,  // 24: weir.v1.DecideBarrierRequest.decision:type_name -> weir.v1.BarrierDecision
-	20, // 25: weir.v1.DecideBarrierResponse.header:type_name -> weir.v1.ResponseHeader
+	21, // 25: weir.v1.DecideBarrierResponse.header:type_name -> weir.v1.ResponseHeader
 	8,  // 26: weir.v1.Barriers.ListBarriers:input_type -> weir.v1.ListBarriersRequest
 	10, // 27: weir.v1.Barriers.GetBarrier:input_type -> weir.v1.GetBarrierRequest
 	12, // 28: weir.v1.Barriers.DecideBarrier:input_type -> weir.v1.DecideBarrierRequest
@@ -1472,7 +1549,7 @@ func file_weir_v1_barriers_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_barriers_proto_rawDesc), len(file_weir_v1_barriers_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   10,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

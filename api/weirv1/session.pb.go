@@ -21,6 +21,59 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// BarrierSupport says what a worker does at its group's barriers.
+type BarrierSupport int32
+
+const (
+	// The worker knows no barriers.
+	BarrierSupport_BARRIER_SUPPORT_UNSPECIFIED BarrierSupport = 0
+	// Its shards arrive.
+	BarrierSupport_BARRIER_SUPPORT_ARRIVES BarrierSupport = 1
+	// It also has the group's action.
+	BarrierSupport_BARRIER_SUPPORT_ACTS BarrierSupport = 2
+)
+
+// Enum value maps for BarrierSupport.
+var (
+	BarrierSupport_name = map[int32]string{
+		0: "BARRIER_SUPPORT_UNSPECIFIED",
+		1: "BARRIER_SUPPORT_ARRIVES",
+		2: "BARRIER_SUPPORT_ACTS",
+	}
+	BarrierSupport_value = map[string]int32{
+		"BARRIER_SUPPORT_UNSPECIFIED": 0,
+		"BARRIER_SUPPORT_ARRIVES":     1,
+		"BARRIER_SUPPORT_ACTS":        2,
+	}
+)
+
+func (x BarrierSupport) Enum() *BarrierSupport {
+	p := new(BarrierSupport)
+	*p = x
+	return p
+}
+
+func (x BarrierSupport) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (BarrierSupport) Descriptor() protoreflect.EnumDescriptor {
+	return file_weir_v1_session_proto_enumTypes[0].Descriptor()
+}
+
+func (BarrierSupport) Type() protoreflect.EnumType {
+	return &file_weir_v1_session_proto_enumTypes[0]
+}
+
+func (x BarrierSupport) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use BarrierSupport.Descriptor instead.
+func (BarrierSupport) EnumDescriptor() ([]byte, []int) {
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{0}
+}
+
 // ReportKind is a placement's state change, as observed by its node.
 type ReportKind int32
 
@@ -66,11 +119,11 @@ func (x ReportKind) String() string {
 }
 
 func (ReportKind) Descriptor() protoreflect.EnumDescriptor {
-	return file_weir_v1_session_proto_enumTypes[0].Descriptor()
+	return file_weir_v1_session_proto_enumTypes[1].Descriptor()
 }
 
 func (ReportKind) Type() protoreflect.EnumType {
-	return &file_weir_v1_session_proto_enumTypes[0]
+	return &file_weir_v1_session_proto_enumTypes[1]
 }
 
 func (x ReportKind) Number() protoreflect.EnumNumber {
@@ -79,7 +132,7 @@ func (x ReportKind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ReportKind.Descriptor instead.
 func (ReportKind) EnumDescriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{0}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{1}
 }
 
 // BarrierSaid is the kind of a barrier report.
@@ -98,6 +151,8 @@ const (
 	BarrierSaid_BARRIER_SAID_NOT_BEGUN BarrierSaid = 4
 	// From the writer: the outcome of the write is unknown.
 	BarrierSaid_BARRIER_SAID_UNKNOWN BarrierSaid = 5
+	// A shard has found its group's barrier in its own stream, and asks to open it. The report has a name, one pair and no key.
+	BarrierSaid_BARRIER_SAID_FOUND BarrierSaid = 6
 )
 
 // Enum value maps for BarrierSaid.
@@ -109,6 +164,7 @@ var (
 		3: "BARRIER_SAID_PASSED",
 		4: "BARRIER_SAID_NOT_BEGUN",
 		5: "BARRIER_SAID_UNKNOWN",
+		6: "BARRIER_SAID_FOUND",
 	}
 	BarrierSaid_value = map[string]int32{
 		"BARRIER_SAID_UNSPECIFIED": 0,
@@ -117,6 +173,7 @@ var (
 		"BARRIER_SAID_PASSED":      3,
 		"BARRIER_SAID_NOT_BEGUN":   4,
 		"BARRIER_SAID_UNKNOWN":     5,
+		"BARRIER_SAID_FOUND":       6,
 	}
 )
 
@@ -131,11 +188,11 @@ func (x BarrierSaid) String() string {
 }
 
 func (BarrierSaid) Descriptor() protoreflect.EnumDescriptor {
-	return file_weir_v1_session_proto_enumTypes[1].Descriptor()
+	return file_weir_v1_session_proto_enumTypes[2].Descriptor()
 }
 
 func (BarrierSaid) Type() protoreflect.EnumType {
-	return &file_weir_v1_session_proto_enumTypes[1]
+	return &file_weir_v1_session_proto_enumTypes[2]
 }
 
 func (x BarrierSaid) Number() protoreflect.EnumNumber {
@@ -144,7 +201,7 @@ func (x BarrierSaid) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use BarrierSaid.Descriptor instead.
 func (BarrierSaid) EnumDescriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{1}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{2}
 }
 
 // OrderKind says what a node must do with a placement.
@@ -189,11 +246,11 @@ func (x OrderKind) String() string {
 }
 
 func (OrderKind) Descriptor() protoreflect.EnumDescriptor {
-	return file_weir_v1_session_proto_enumTypes[2].Descriptor()
+	return file_weir_v1_session_proto_enumTypes[3].Descriptor()
 }
 
 func (OrderKind) Type() protoreflect.EnumType {
-	return &file_weir_v1_session_proto_enumTypes[2]
+	return &file_weir_v1_session_proto_enumTypes[3]
 }
 
 func (x OrderKind) Number() protoreflect.EnumNumber {
@@ -202,7 +259,7 @@ func (x OrderKind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use OrderKind.Descriptor instead.
 func (OrderKind) EnumDescriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{2}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{3}
 }
 
 // BarrierAction says what a node must do at a barrier.
@@ -215,6 +272,14 @@ const (
 	BarrierAction_BARRIER_ACTION_WRITE BarrierAction = 1
 	// Pass the barrier.
 	BarrierAction_BARRIER_ACTION_PASS BarrierAction = 2
+	// A group's barrier is open, and each shard arrives at its next clean point.
+	BarrierAction_BARRIER_ACTION_ARRIVE BarrierAction = 3
+	// A group's barrier is open, and each shard arrives when it finds that barrier in its own stream.
+	BarrierAction_BARRIER_ACTION_FIND BarrierAction = 4
+	// Only in a start order: the group's action has begun. The shard arrives at once, and does no work until the barrier has ended.
+	BarrierAction_BARRIER_ACTION_HOLD BarrierAction = 5
+	// A group's barrier has ended without completing.
+	BarrierAction_BARRIER_ACTION_CANCEL BarrierAction = 6
 )
 
 // Enum value maps for BarrierAction.
@@ -223,11 +288,19 @@ var (
 		0: "BARRIER_ACTION_UNSPECIFIED",
 		1: "BARRIER_ACTION_WRITE",
 		2: "BARRIER_ACTION_PASS",
+		3: "BARRIER_ACTION_ARRIVE",
+		4: "BARRIER_ACTION_FIND",
+		5: "BARRIER_ACTION_HOLD",
+		6: "BARRIER_ACTION_CANCEL",
 	}
 	BarrierAction_value = map[string]int32{
 		"BARRIER_ACTION_UNSPECIFIED": 0,
 		"BARRIER_ACTION_WRITE":       1,
 		"BARRIER_ACTION_PASS":        2,
+		"BARRIER_ACTION_ARRIVE":      3,
+		"BARRIER_ACTION_FIND":        4,
+		"BARRIER_ACTION_HOLD":        5,
+		"BARRIER_ACTION_CANCEL":      6,
 	}
 )
 
@@ -242,11 +315,11 @@ func (x BarrierAction) String() string {
 }
 
 func (BarrierAction) Descriptor() protoreflect.EnumDescriptor {
-	return file_weir_v1_session_proto_enumTypes[3].Descriptor()
+	return file_weir_v1_session_proto_enumTypes[4].Descriptor()
 }
 
 func (BarrierAction) Type() protoreflect.EnumType {
-	return &file_weir_v1_session_proto_enumTypes[3]
+	return &file_weir_v1_session_proto_enumTypes[4]
 }
 
 func (x BarrierAction) Number() protoreflect.EnumNumber {
@@ -255,7 +328,7 @@ func (x BarrierAction) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use BarrierAction.Descriptor instead.
 func (BarrierAction) EnumDescriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{3}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{4}
 }
 
 // ReportAnswer is the result of one barrier report.
@@ -288,6 +361,8 @@ const (
 	ReportAnswer_REPORT_ANSWER_STALE_PERMISSION ReportAnswer = 11
 	// The report is invalid.
 	ReportAnswer_REPORT_ANSWER_MALFORMED ReportAnswer = 12
+	// The group's barrier has ended without completing.
+	ReportAnswer_REPORT_ANSWER_CANCELED ReportAnswer = 13
 )
 
 // Enum value maps for ReportAnswer.
@@ -306,6 +381,7 @@ var (
 		10: "REPORT_ANSWER_SET_MISMATCH",
 		11: "REPORT_ANSWER_STALE_PERMISSION",
 		12: "REPORT_ANSWER_MALFORMED",
+		13: "REPORT_ANSWER_CANCELED",
 	}
 	ReportAnswer_value = map[string]int32{
 		"REPORT_ANSWER_UNSPECIFIED":        0,
@@ -321,6 +397,7 @@ var (
 		"REPORT_ANSWER_SET_MISMATCH":       10,
 		"REPORT_ANSWER_STALE_PERMISSION":   11,
 		"REPORT_ANSWER_MALFORMED":          12,
+		"REPORT_ANSWER_CANCELED":           13,
 	}
 )
 
@@ -335,11 +412,11 @@ func (x ReportAnswer) String() string {
 }
 
 func (ReportAnswer) Descriptor() protoreflect.EnumDescriptor {
-	return file_weir_v1_session_proto_enumTypes[4].Descriptor()
+	return file_weir_v1_session_proto_enumTypes[5].Descriptor()
 }
 
 func (ReportAnswer) Type() protoreflect.EnumType {
-	return &file_weir_v1_session_proto_enumTypes[4]
+	return &file_weir_v1_session_proto_enumTypes[5]
 }
 
 func (x ReportAnswer) Number() protoreflect.EnumNumber {
@@ -348,7 +425,7 @@ func (x ReportAnswer) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ReportAnswer.Descriptor instead.
 func (ReportAnswer) EnumDescriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{4}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{5}
 }
 
 // RegisterRequest requests a new incarnation.
@@ -390,7 +467,9 @@ type RegisterRequest struct {
 	Receipts bool `protobuf:"varint,18,opt,name=receipts,proto3" json:"receipts,omitempty"`
 	// How long after the end of its lease the worker would like to continue fenced work; at most 86400000. Such a worker must claim each
 	// shard at its store before it reports the shard as running.
-	FailsafeMs    uint32 `protobuf:"varint,19,opt,name=failsafe_ms,json=failsafeMs,proto3" json:"failsafe_ms,omitempty"`
+	FailsafeMs uint32 `protobuf:"varint,19,opt,name=failsafe_ms,json=failsafeMs,proto3" json:"failsafe_ms,omitempty"`
+	// What the worker does at its group's barriers. While a live worker has not set it, the group can have none.
+	Barriers      BarrierSupport `protobuf:"varint,20,opt,name=barriers,proto3,enum=weir.v1.BarrierSupport" json:"barriers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -558,6 +637,13 @@ func (x *RegisterRequest) GetFailsafeMs() uint32 {
 	return 0
 }
 
+func (x *RegisterRequest) GetBarriers() BarrierSupport {
+	if x != nil {
+		return x.Barriers
+	}
+	return BarrierSupport_BARRIER_SUPPORT_UNSPECIFIED
+}
+
 // RegisterResponse holds the incarnation and the lease that it must use.
 type RegisterResponse struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
@@ -571,7 +657,9 @@ type RegisterResponse struct {
 	// The group that the node has joined.
 	Group string `protobuf:"bytes,7,opt,name=group,proto3" json:"group,omitempty"`
 	// The failsafe limit that the cluster has recorded. If it is 0, the worker must stop with its lease.
-	FailsafeMs    uint32 `protobuf:"varint,8,opt,name=failsafe_ms,json=failsafeMs,proto3" json:"failsafe_ms,omitempty"`
+	FailsafeMs uint32 `protobuf:"varint,8,opt,name=failsafe_ms,json=failsafeMs,proto3" json:"failsafe_ms,omitempty"`
+	// The cluster has recorded the worker's support for barriers. Otherwise the worker must send no barrier report.
+	Barriers      bool `protobuf:"varint,9,opt,name=barriers,proto3" json:"barriers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -660,6 +748,13 @@ func (x *RegisterResponse) GetFailsafeMs() uint32 {
 		return x.FailsafeMs
 	}
 	return 0
+}
+
+func (x *RegisterResponse) GetBarriers() bool {
+	if x != nil {
+		return x.Barriers
+	}
+	return false
 }
 
 // PlacementPosition is a placement and the position that it reached.
@@ -1076,14 +1171,16 @@ func (x *Hello) GetCapabilities() []string {
 	return nil
 }
 
-// Crew summarizes a node's running set for one changefeed.
+// Crew summarizes a node's running set for one changefeed. A worker sends one to advance its group's watermark.
 type Crew struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	ChangefeedId uint64                 `protobuf:"varint,1,opt,name=changefeed_id,json=changefeedId,proto3" json:"changefeed_id,omitempty"`
 	// Hash of the set's (dispatcher, epoch) pairs.
 	SetHash uint64 `protobuf:"fixed64,2,opt,name=set_hash,json=setHash,proto3" json:"set_hash,omitempty"`
 	// Position of the slowest dispatcher in the set.
-	Minimum       *Position `protobuf:"bytes,3,opt,name=minimum,proto3" json:"minimum,omitempty"`
+	Minimum *Position `protobuf:"bytes,3,opt,name=minimum,proto3" json:"minimum,omitempty"`
+	// Optional: the id of that dispatcher.
+	Slowest       uint64 `protobuf:"varint,4,opt,name=slowest,proto3" json:"slowest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1137,6 +1234,13 @@ func (x *Crew) GetMinimum() *Position {
 		return x.Minimum
 	}
 	return nil
+}
+
+func (x *Crew) GetSlowest() uint64 {
+	if x != nil {
+		return x.Slowest
+	}
+	return 0
 }
 
 // Heartbeat requests a lease renewal and reports the node's state.
@@ -1812,7 +1916,11 @@ type BarrierReport struct {
 	Spec *BarrierSpec `protobuf:"bytes,9,opt,name=spec,proto3" json:"spec,omitempty"`
 	// For the trigger dispatcher's WAITING, if its source identifies tables by id. They replace the spec's
 	// drop, add and rename.
-	Traces        []*TableTrace `protobuf:"bytes,10,rep,name=traces,proto3" json:"traces,omitempty"`
+	Traces []*TableTrace `protobuf:"bytes,10,rep,name=traces,proto3" json:"traces,omitempty"`
+	// For FOUND: the barrier's name.
+	Name string `protobuf:"bytes,11,opt,name=name,proto3" json:"name,omitempty"`
+	// For the WAITING of shards: the value of each pair, of at most 256 bytes.
+	Values        []string `protobuf:"bytes,12,rep,name=values,proto3" json:"values,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1913,6 +2021,20 @@ func (x *BarrierReport) GetSpec() *BarrierSpec {
 func (x *BarrierReport) GetTraces() []*TableTrace {
 	if x != nil {
 		return x.Traces
+	}
+	return nil
+}
+
+func (x *BarrierReport) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *BarrierReport) GetValues() []string {
+	if x != nil {
+		return x.Values
 	}
 	return nil
 }
@@ -2285,7 +2407,9 @@ type Work struct {
 	// The cursors that the shard or its predecessors have used, as up to 16 words of the form NAME=ORIGIN. See docs/reference/sql-cursor.md.
 	Cursors string `protobuf:"bytes,22,opt,name=cursors,proto3" json:"cursors,omitempty"`
 	// The notes in the final report of the shard's last owner, from feature level 8 on.
-	Notes         string `protobuf:"bytes,23,opt,name=notes,proto3" json:"notes,omitempty"`
+	Notes string `protobuf:"bytes,23,opt,name=notes,proto3" json:"notes,omitempty"`
+	// The open barrier of a shard's group, if any. Its action is ARRIVE, FIND or HOLD.
+	Barrier       *BarrierOrder `protobuf:"bytes,24,opt,name=barrier,proto3" json:"barrier,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2481,6 +2605,13 @@ func (x *Work) GetNotes() string {
 	return ""
 }
 
+func (x *Work) GetBarrier() *BarrierOrder {
+	if x != nil {
+		return x.Barrier
+	}
+	return nil
+}
+
 // Order tells a node to start or stop one placement. The leader retransmits it until the state changes.
 type Order struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -2577,8 +2708,12 @@ type BarrierOrder struct {
 	// The write must leave them alone.
 	Spared []*TableRef `protobuf:"bytes,8,rep,name=spared,proto3" json:"spared,omitempty"`
 	// For a write: the trigger has reported traces. The write must then change the tables in moves, and no others.
-	Traced        bool         `protobuf:"varint,9,opt,name=traced,proto3" json:"traced,omitempty"`
-	Moves         []*TableMove `protobuf:"bytes,10,rep,name=moves,proto3" json:"moves,omitempty"`
+	Traced bool         `protobuf:"varint,9,opt,name=traced,proto3" json:"traced,omitempty"`
+	Moves  []*TableMove `protobuf:"bytes,10,rep,name=moves,proto3" json:"moves,omitempty"`
+	// The name of a group's barrier. Unless it is a write, such an order applies to all shards of the worker.
+	Name string `protobuf:"bytes,11,opt,name=name,proto3" json:"name,omitempty"`
+	// For the write of a group's barrier, which is its action: the values of all shards.
+	Arrivals      []*Arrival `protobuf:"bytes,12,rep,name=arrivals,proto3" json:"arrivals,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2679,6 +2814,20 @@ func (x *BarrierOrder) GetTraced() bool {
 func (x *BarrierOrder) GetMoves() []*TableMove {
 	if x != nil {
 		return x.Moves
+	}
+	return nil
+}
+
+func (x *BarrierOrder) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *BarrierOrder) GetArrivals() []*Arrival {
+	if x != nil {
+		return x.Arrivals
 	}
 	return nil
 }
@@ -3474,7 +3623,7 @@ var File_weir_v1_session_proto protoreflect.FileDescriptor
 
 const file_weir_v1_session_proto_rawDesc = "" +
 	"\n" +
-	"\x15weir/v1/session.proto\x12\aweir.v1\x1a\x16weir/v1/barriers.proto\x1a\x14weir/v1/common.proto\x1a\x19weir/v1/dispatchers.proto\x1a\x14weir/v1/tables.proto\"\x9d\x05\n" +
+	"\x15weir/v1/session.proto\x12\aweir.v1\x1a\x16weir/v1/barriers.proto\x1a\x14weir/v1/common.proto\x1a\x19weir/v1/dispatchers.proto\x1a\x14weir/v1/tables.proto\"\xd2\x05\n" +
 	"\x0fRegisterRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x12\n" +
@@ -3500,10 +3649,11 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\tresizable\x18\x11 \x01(\bR\tresizable\x12\x1a\n" +
 	"\breceipts\x18\x12 \x01(\bR\breceipts\x12\x1f\n" +
 	"\vfailsafe_ms\x18\x13 \x01(\rR\n" +
-	"failsafeMs\x1a9\n" +
+	"failsafeMs\x123\n" +
+	"\bbarriers\x18\x14 \x01(\x0e2\x17.weir.v1.BarrierSupportR\bbarriers\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8d\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa9\x02\n" +
 	"\x10RegisterResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12 \n" +
@@ -3513,7 +3663,8 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\fheartbeat_ms\x18\x06 \x01(\rR\vheartbeatMs\x12\x14\n" +
 	"\x05group\x18\a \x01(\tR\x05group\x12\x1f\n" +
 	"\vfailsafe_ms\x18\b \x01(\rR\n" +
-	"failsafeMs\"x\n" +
+	"failsafeMs\x12\x1a\n" +
+	"\bbarriers\x18\t \x01(\bR\bbarriers\"x\n" +
 	"\x11PlacementPosition\x12\x1e\n" +
 	"\n" +
 	"dispatcher\x18\x01 \x01(\x04R\n" +
@@ -3544,11 +3695,12 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\x0esource_schemes\x18\x05 \x03(\tR\rsourceSchemes\x12!\n" +
 	"\fsink_schemes\x18\x06 \x03(\tR\vsinkSchemes\x12\x18\n" +
 	"\aversion\x18\a \x01(\tR\aversion\x12\"\n" +
-	"\fcapabilities\x18\b \x03(\tR\fcapabilities\"s\n" +
+	"\fcapabilities\x18\b \x03(\tR\fcapabilities\"\x8d\x01\n" +
 	"\x04Crew\x12#\n" +
 	"\rchangefeed_id\x18\x01 \x01(\x04R\fchangefeedId\x12\x19\n" +
 	"\bset_hash\x18\x02 \x01(\x06R\asetHash\x12+\n" +
-	"\aminimum\x18\x03 \x01(\v2\x11.weir.v1.PositionR\aminimum\"\xf3\x03\n" +
+	"\aminimum\x18\x03 \x01(\v2\x11.weir.v1.PositionR\aminimum\x12\x18\n" +
+	"\aslowest\x18\x04 \x01(\x04R\aslowest\"\xf3\x03\n" +
 	"\tHeartbeat\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1b\n" +
 	"\tgate_open\x18\x02 \x01(\bR\bgateOpen\x12\x1f\n" +
@@ -3606,7 +3758,7 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"BarrierKey\x12#\n" +
 	"\rchangefeed_id\x18\x01 \x01(\x04R\fchangefeedId\x12\x10\n" +
 	"\x03run\x18\x02 \x01(\x04R\x03run\x12!\n" +
-	"\x02at\x18\x03 \x01(\v2\x11.weir.v1.PositionR\x02at\"\xee\x02\n" +
+	"\x02at\x18\x03 \x01(\v2\x11.weir.v1.PositionR\x02at\"\x9a\x03\n" +
 	"\rBarrierReport\x12%\n" +
 	"\x03key\x18\x01 \x01(\v2\x13.weir.v1.BarrierKeyR\x03key\x12(\n" +
 	"\x04what\x18\x02 \x01(\x0e2\x14.weir.v1.BarrierSaidR\x04what\x12#\n" +
@@ -3620,7 +3772,9 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\aearlier\x18\b \x01(\v2\x11.weir.v1.PositionR\aearlier\x12(\n" +
 	"\x04spec\x18\t \x01(\v2\x14.weir.v1.BarrierSpecR\x04spec\x12+\n" +
 	"\x06traces\x18\n" +
-	" \x03(\v2\x13.weir.v1.TableTraceR\x06traces\"T\n" +
+	" \x03(\v2\x13.weir.v1.TableTraceR\x06traces\x12\x12\n" +
+	"\x04name\x18\v \x01(\tR\x04name\x12\x16\n" +
+	"\x06values\x18\f \x03(\tR\x06values\"T\n" +
 	"\x0eBarrierReports\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x120\n" +
 	"\areports\x18\x02 \x03(\v2\x16.weir.v1.BarrierReportR\areports\"/\n" +
@@ -3641,7 +3795,7 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"elapsed_ns\x18\x04 \x01(\x04R\telapsedNs\x12!\n" +
 	"\fhanding_over\x18\x05 \x01(\bR\vhandingOver\x12*\n" +
 	"\x11next_heartbeat_ms\x18\x06 \x01(\rR\x0fnextHeartbeatMs\x12!\n" +
-	"\fmembers_hash\x18\a \x01(\x06R\vmembersHash\"\xd4\x05\n" +
+	"\fmembers_hash\x18\a \x01(\x06R\vmembersHash\"\x85\x06\n" +
 	"\x04Work\x12\x1e\n" +
 	"\n" +
 	"changefeed\x18\x01 \x01(\tR\n" +
@@ -3670,7 +3824,8 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\tsource_id\x18\x14 \x01(\rR\bsourceId\x12\"\n" +
 	"\fpredecessors\x18\x15 \x01(\tR\fpredecessors\x12\x18\n" +
 	"\acursors\x18\x16 \x01(\tR\acursors\x12\x14\n" +
-	"\x05notes\x18\x17 \x01(\tR\x05notes\"\xa4\x01\n" +
+	"\x05notes\x18\x17 \x01(\tR\x05notes\x12/\n" +
+	"\abarrier\x18\x18 \x01(\v2\x15.weir.v1.BarrierOrderR\abarrier\"\xa4\x01\n" +
 	"\x05Order\x12&\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x12.weir.v1.OrderKindR\x04kind\x12\x1e\n" +
 	"\n" +
@@ -3678,7 +3833,7 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"dispatcher\x12\x14\n" +
 	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\x12\x1a\n" +
 	"\boperator\x18\x04 \x01(\x04R\boperator\x12!\n" +
-	"\x04work\x18\x05 \x01(\v2\r.weir.v1.WorkR\x04work\"\xef\x02\n" +
+	"\x04work\x18\x05 \x01(\v2\r.weir.v1.WorkR\x04work\"\xb1\x03\n" +
 	"\fBarrierOrder\x12%\n" +
 	"\x03key\x18\x01 \x01(\v2\x13.weir.v1.BarrierKeyR\x03key\x12.\n" +
 	"\x06action\x18\x02 \x01(\x0e2\x16.weir.v1.BarrierActionR\x06action\x12\x1e\n" +
@@ -3692,7 +3847,9 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\x06spared\x18\b \x03(\v2\x11.weir.v1.TableRefR\x06spared\x12\x16\n" +
 	"\x06traced\x18\t \x01(\bR\x06traced\x12(\n" +
 	"\x05moves\x18\n" +
-	" \x03(\v2\x12.weir.v1.TableMoveR\x05moves\"r\n" +
+	" \x03(\v2\x12.weir.v1.TableMoveR\x05moves\x12\x12\n" +
+	"\x04name\x18\v \x01(\tR\x04name\x12,\n" +
+	"\barrivals\x18\f \x03(\v2\x10.weir.v1.ArrivalR\barrivals\"r\n" +
 	"\tTableMove\x12\x1b\n" +
 	"\tsource_id\x18\x01 \x01(\rR\bsourceId\x12%\n" +
 	"\x04from\x18\x02 \x01(\v2\x11.weir.v1.TableRefR\x04from\x12!\n" +
@@ -3744,30 +3901,39 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\x0ebarrier_answer\x18\x06 \x01(\v2\x16.weir.v1.BarrierAnswerH\x00R\rbarrierAnswer\x129\n" +
 	"\fask_barriers\x18\a \x01(\v2\x14.weir.v1.AskBarriersH\x00R\vaskBarriers\x12,\n" +
 	"\arelease\x18\b \x01(\v2\x10.weir.v1.ReleaseH\x00R\areleaseB\t\n" +
-	"\amessage*\x8f\x01\n" +
+	"\amessage*h\n" +
+	"\x0eBarrierSupport\x12\x1f\n" +
+	"\x1bBARRIER_SUPPORT_UNSPECIFIED\x10\x00\x12\x1b\n" +
+	"\x17BARRIER_SUPPORT_ARRIVES\x10\x01\x12\x18\n" +
+	"\x14BARRIER_SUPPORT_ACTS\x10\x02*\x8f\x01\n" +
 	"\n" +
 	"ReportKind\x12\x1b\n" +
 	"\x17REPORT_KIND_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13REPORT_KIND_RUNNING\x10\x01\x12\x17\n" +
 	"\x13REPORT_KIND_STOPPED\x10\x02\x12\x1c\n" +
 	"\x18REPORT_KIND_START_FAILED\x10\x03\x12\x14\n" +
-	"\x10REPORT_KIND_WARM\x10\x04*\xae\x01\n" +
+	"\x10REPORT_KIND_WARM\x10\x04*\xc6\x01\n" +
 	"\vBarrierSaid\x12\x1c\n" +
 	"\x18BARRIER_SAID_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14BARRIER_SAID_WAITING\x10\x01\x12\x18\n" +
 	"\x14BARRIER_SAID_WRITTEN\x10\x02\x12\x17\n" +
 	"\x13BARRIER_SAID_PASSED\x10\x03\x12\x1a\n" +
 	"\x16BARRIER_SAID_NOT_BEGUN\x10\x04\x12\x18\n" +
-	"\x14BARRIER_SAID_UNKNOWN\x10\x05*j\n" +
+	"\x14BARRIER_SAID_UNKNOWN\x10\x05\x12\x16\n" +
+	"\x12BARRIER_SAID_FOUND\x10\x06*j\n" +
 	"\tOrderKind\x12\x1a\n" +
 	"\x16ORDER_KIND_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10ORDER_KIND_START\x10\x01\x12\x13\n" +
 	"\x0fORDER_KIND_STOP\x10\x02\x12\x16\n" +
-	"\x12ORDER_KIND_WARM_UP\x10\x03*b\n" +
+	"\x12ORDER_KIND_WARM_UP\x10\x03*\xca\x01\n" +
 	"\rBarrierAction\x12\x1e\n" +
 	"\x1aBARRIER_ACTION_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14BARRIER_ACTION_WRITE\x10\x01\x12\x17\n" +
-	"\x13BARRIER_ACTION_PASS\x10\x02*\x8a\x03\n" +
+	"\x13BARRIER_ACTION_PASS\x10\x02\x12\x19\n" +
+	"\x15BARRIER_ACTION_ARRIVE\x10\x03\x12\x17\n" +
+	"\x13BARRIER_ACTION_FIND\x10\x04\x12\x17\n" +
+	"\x13BARRIER_ACTION_HOLD\x10\x05\x12\x19\n" +
+	"\x15BARRIER_ACTION_CANCEL\x10\x06*\xa6\x03\n" +
 	"\fReportAnswer\x12\x1d\n" +
 	"\x19REPORT_ANSWER_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15REPORT_ANSWER_COUNTED\x10\x01\x12\x17\n" +
@@ -3782,7 +3948,8 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\x1aREPORT_ANSWER_SET_MISMATCH\x10\n" +
 	"\x12\"\n" +
 	"\x1eREPORT_ANSWER_STALE_PERMISSION\x10\v\x12\x1b\n" +
-	"\x17REPORT_ANSWER_MALFORMED\x10\f2\x95\x02\n" +
+	"\x17REPORT_ANSWER_MALFORMED\x10\f\x12\x1a\n" +
+	"\x16REPORT_ANSWER_CANCELED\x10\r2\x95\x02\n" +
 	"\vNodeSession\x12?\n" +
 	"\bRegister\x12\x18.weir.v1.RegisterRequest\x1a\x19.weir.v1.RegisterResponse\x12<\n" +
 	"\aGoodbye\x12\x17.weir.v1.GoodbyeRequest\x1a\x18.weir.v1.GoodbyeResponse\x12E\n" +
@@ -3802,137 +3969,142 @@ func file_weir_v1_session_proto_rawDescGZIP() []byte {
 	return file_weir_v1_session_proto_rawDescData
 }
 
-var file_weir_v1_session_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
+var file_weir_v1_session_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
 var file_weir_v1_session_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
 var file_weir_v1_session_proto_goTypes = []any{
-	(ReportKind)(0),            // 0: weir.v1.ReportKind
-	(BarrierSaid)(0),           // 1: weir.v1.BarrierSaid
-	(OrderKind)(0),             // 2: weir.v1.OrderKind
-	(BarrierAction)(0),         // 3: weir.v1.BarrierAction
-	(ReportAnswer)(0),          // 4: weir.v1.ReportAnswer
-	(*RegisterRequest)(nil),    // 5: weir.v1.RegisterRequest
-	(*RegisterResponse)(nil),   // 6: weir.v1.RegisterResponse
-	(*PlacementPosition)(nil),  // 7: weir.v1.PlacementPosition
-	(*GoodbyeRequest)(nil),     // 8: weir.v1.GoodbyeRequest
-	(*GoodbyeResponse)(nil),    // 9: weir.v1.GoodbyeResponse
-	(*ReportExitRequest)(nil),  // 10: weir.v1.ReportExitRequest
-	(*ReportExitResponse)(nil), // 11: weir.v1.ReportExitResponse
-	(*Hello)(nil),              // 12: weir.v1.Hello
-	(*Crew)(nil),               // 13: weir.v1.Crew
-	(*Heartbeat)(nil),          // 14: weir.v1.Heartbeat
-	(*Watchers)(nil),           // 15: weir.v1.Watchers
-	(*Traffic)(nil),            // 16: weir.v1.Traffic
-	(*Unreached)(nil),          // 17: weir.v1.Unreached
-	(*PlacementReport)(nil),    // 18: weir.v1.PlacementReport
-	(*Report)(nil),             // 19: weir.v1.Report
-	(*Pair)(nil),               // 20: weir.v1.Pair
-	(*BarrierKey)(nil),         // 21: weir.v1.BarrierKey
-	(*BarrierReport)(nil),      // 22: weir.v1.BarrierReport
-	(*BarrierReports)(nil),     // 23: weir.v1.BarrierReports
-	(*PairList)(nil),           // 24: weir.v1.PairList
-	(*SessionRequest)(nil),     // 25: weir.v1.SessionRequest
-	(*Ack)(nil),                // 26: weir.v1.Ack
-	(*Work)(nil),               // 27: weir.v1.Work
-	(*Order)(nil),              // 28: weir.v1.Order
-	(*BarrierOrder)(nil),       // 29: weir.v1.BarrierOrder
-	(*TableMove)(nil),          // 30: weir.v1.TableMove
-	(*TableTrace)(nil),         // 31: weir.v1.TableTrace
-	(*Orders)(nil),             // 32: weir.v1.Orders
-	(*ReportedPair)(nil),       // 33: weir.v1.ReportedPair
-	(*ReportAck)(nil),          // 34: weir.v1.ReportAck
-	(*BarrierAnswer)(nil),      // 35: weir.v1.BarrierAnswer
-	(*AskBarriers)(nil),        // 36: weir.v1.AskBarriers
-	(*AskList)(nil),            // 37: weir.v1.AskList
-	(*Release)(nil),            // 38: weir.v1.Release
-	(*Close)(nil),              // 39: weir.v1.Close
-	(*SessionResponse)(nil),    // 40: weir.v1.SessionResponse
-	nil,                        // 41: weir.v1.RegisterRequest.LabelsEntry
-	(*RequestHeader)(nil),      // 42: weir.v1.RequestHeader
-	(*ResponseHeader)(nil),     // 43: weir.v1.ResponseHeader
-	(*Position)(nil),           // 44: weir.v1.Position
-	(*Progress)(nil),           // 45: weir.v1.Progress
-	(*ErrorParts)(nil),         // 46: weir.v1.ErrorParts
-	(*BarrierSpec)(nil),        // 47: weir.v1.BarrierSpec
-	(*Span)(nil),               // 48: weir.v1.Span
-	(*TableRef)(nil),           // 49: weir.v1.TableRef
+	(BarrierSupport)(0),        // 0: weir.v1.BarrierSupport
+	(ReportKind)(0),            // 1: weir.v1.ReportKind
+	(BarrierSaid)(0),           // 2: weir.v1.BarrierSaid
+	(OrderKind)(0),             // 3: weir.v1.OrderKind
+	(BarrierAction)(0),         // 4: weir.v1.BarrierAction
+	(ReportAnswer)(0),          // 5: weir.v1.ReportAnswer
+	(*RegisterRequest)(nil),    // 6: weir.v1.RegisterRequest
+	(*RegisterResponse)(nil),   // 7: weir.v1.RegisterResponse
+	(*PlacementPosition)(nil),  // 8: weir.v1.PlacementPosition
+	(*GoodbyeRequest)(nil),     // 9: weir.v1.GoodbyeRequest
+	(*GoodbyeResponse)(nil),    // 10: weir.v1.GoodbyeResponse
+	(*ReportExitRequest)(nil),  // 11: weir.v1.ReportExitRequest
+	(*ReportExitResponse)(nil), // 12: weir.v1.ReportExitResponse
+	(*Hello)(nil),              // 13: weir.v1.Hello
+	(*Crew)(nil),               // 14: weir.v1.Crew
+	(*Heartbeat)(nil),          // 15: weir.v1.Heartbeat
+	(*Watchers)(nil),           // 16: weir.v1.Watchers
+	(*Traffic)(nil),            // 17: weir.v1.Traffic
+	(*Unreached)(nil),          // 18: weir.v1.Unreached
+	(*PlacementReport)(nil),    // 19: weir.v1.PlacementReport
+	(*Report)(nil),             // 20: weir.v1.Report
+	(*Pair)(nil),               // 21: weir.v1.Pair
+	(*BarrierKey)(nil),         // 22: weir.v1.BarrierKey
+	(*BarrierReport)(nil),      // 23: weir.v1.BarrierReport
+	(*BarrierReports)(nil),     // 24: weir.v1.BarrierReports
+	(*PairList)(nil),           // 25: weir.v1.PairList
+	(*SessionRequest)(nil),     // 26: weir.v1.SessionRequest
+	(*Ack)(nil),                // 27: weir.v1.Ack
+	(*Work)(nil),               // 28: weir.v1.Work
+	(*Order)(nil),              // 29: weir.v1.Order
+	(*BarrierOrder)(nil),       // 30: weir.v1.BarrierOrder
+	(*TableMove)(nil),          // 31: weir.v1.TableMove
+	(*TableTrace)(nil),         // 32: weir.v1.TableTrace
+	(*Orders)(nil),             // 33: weir.v1.Orders
+	(*ReportedPair)(nil),       // 34: weir.v1.ReportedPair
+	(*ReportAck)(nil),          // 35: weir.v1.ReportAck
+	(*BarrierAnswer)(nil),      // 36: weir.v1.BarrierAnswer
+	(*AskBarriers)(nil),        // 37: weir.v1.AskBarriers
+	(*AskList)(nil),            // 38: weir.v1.AskList
+	(*Release)(nil),            // 39: weir.v1.Release
+	(*Close)(nil),              // 40: weir.v1.Close
+	(*SessionResponse)(nil),    // 41: weir.v1.SessionResponse
+	nil,                        // 42: weir.v1.RegisterRequest.LabelsEntry
+	(*RequestHeader)(nil),      // 43: weir.v1.RequestHeader
+	(*ResponseHeader)(nil),     // 44: weir.v1.ResponseHeader
+	(*Position)(nil),           // 45: weir.v1.Position
+	(*Progress)(nil),           // 46: weir.v1.Progress
+	(*ErrorParts)(nil),         // 47: weir.v1.ErrorParts
+	(*BarrierSpec)(nil),        // 48: weir.v1.BarrierSpec
+	(*Span)(nil),               // 49: weir.v1.Span
+	(*TableRef)(nil),           // 50: weir.v1.TableRef
+	(*Arrival)(nil),            // 51: weir.v1.Arrival
 }
 var file_weir_v1_session_proto_depIdxs = []int32{
-	42, // 0: weir.v1.RegisterRequest.header:type_name -> weir.v1.RequestHeader
-	41, // 1: weir.v1.RegisterRequest.labels:type_name -> weir.v1.RegisterRequest.LabelsEntry
-	43, // 2: weir.v1.RegisterResponse.header:type_name -> weir.v1.ResponseHeader
-	44, // 3: weir.v1.PlacementPosition.position:type_name -> weir.v1.Position
-	42, // 4: weir.v1.GoodbyeRequest.header:type_name -> weir.v1.RequestHeader
-	7,  // 5: weir.v1.GoodbyeRequest.stopped:type_name -> weir.v1.PlacementPosition
-	43, // 6: weir.v1.GoodbyeResponse.header:type_name -> weir.v1.ResponseHeader
-	42, // 7: weir.v1.ReportExitRequest.header:type_name -> weir.v1.RequestHeader
-	43, // 8: weir.v1.ReportExitResponse.header:type_name -> weir.v1.ResponseHeader
-	44, // 9: weir.v1.Crew.minimum:type_name -> weir.v1.Position
-	45, // 10: weir.v1.Heartbeat.progress:type_name -> weir.v1.Progress
-	13, // 11: weir.v1.Heartbeat.crews:type_name -> weir.v1.Crew
-	16, // 12: weir.v1.Heartbeat.traffic:type_name -> weir.v1.Traffic
-	15, // 13: weir.v1.Heartbeat.watchers:type_name -> weir.v1.Watchers
-	17, // 14: weir.v1.Traffic.unreached:type_name -> weir.v1.Unreached
-	7,  // 15: weir.v1.PlacementReport.placement:type_name -> weir.v1.PlacementPosition
-	0,  // 16: weir.v1.PlacementReport.what:type_name -> weir.v1.ReportKind
-	46, // 17: weir.v1.PlacementReport.parts:type_name -> weir.v1.ErrorParts
-	18, // 18: weir.v1.Report.reports:type_name -> weir.v1.PlacementReport
-	44, // 19: weir.v1.BarrierKey.at:type_name -> weir.v1.Position
-	21, // 20: weir.v1.BarrierReport.key:type_name -> weir.v1.BarrierKey
-	1,  // 21: weir.v1.BarrierReport.what:type_name -> weir.v1.BarrierSaid
-	20, // 22: weir.v1.BarrierReport.pairs:type_name -> weir.v1.Pair
-	44, // 23: weir.v1.BarrierReport.earlier:type_name -> weir.v1.Position
-	47, // 24: weir.v1.BarrierReport.spec:type_name -> weir.v1.BarrierSpec
-	31, // 25: weir.v1.BarrierReport.traces:type_name -> weir.v1.TableTrace
-	22, // 26: weir.v1.BarrierReports.reports:type_name -> weir.v1.BarrierReport
-	20, // 27: weir.v1.PairList.pairs:type_name -> weir.v1.Pair
-	12, // 28: weir.v1.SessionRequest.hello:type_name -> weir.v1.Hello
-	14, // 29: weir.v1.SessionRequest.heartbeat:type_name -> weir.v1.Heartbeat
-	19, // 30: weir.v1.SessionRequest.report:type_name -> weir.v1.Report
-	24, // 31: weir.v1.SessionRequest.list:type_name -> weir.v1.PairList
-	23, // 32: weir.v1.SessionRequest.barrier_reports:type_name -> weir.v1.BarrierReports
-	48, // 33: weir.v1.Work.span:type_name -> weir.v1.Span
-	44, // 34: weir.v1.Work.start:type_name -> weir.v1.Position
-	44, // 35: weir.v1.Work.sync_point_after:type_name -> weir.v1.Position
-	44, // 36: weir.v1.Work.origin:type_name -> weir.v1.Position
-	2,  // 37: weir.v1.Order.kind:type_name -> weir.v1.OrderKind
-	27, // 38: weir.v1.Order.work:type_name -> weir.v1.Work
-	21, // 39: weir.v1.BarrierOrder.key:type_name -> weir.v1.BarrierKey
-	3,  // 40: weir.v1.BarrierOrder.action:type_name -> weir.v1.BarrierAction
-	20, // 41: weir.v1.BarrierOrder.pairs:type_name -> weir.v1.Pair
-	49, // 42: weir.v1.BarrierOrder.tables:type_name -> weir.v1.TableRef
-	49, // 43: weir.v1.BarrierOrder.spared:type_name -> weir.v1.TableRef
-	30, // 44: weir.v1.BarrierOrder.moves:type_name -> weir.v1.TableMove
-	49, // 45: weir.v1.TableMove.from:type_name -> weir.v1.TableRef
-	49, // 46: weir.v1.TableMove.to:type_name -> weir.v1.TableRef
-	28, // 47: weir.v1.Orders.orders:type_name -> weir.v1.Order
-	29, // 48: weir.v1.Orders.barriers:type_name -> weir.v1.BarrierOrder
-	20, // 49: weir.v1.ReportedPair.pair:type_name -> weir.v1.Pair
-	0,  // 50: weir.v1.ReportedPair.what:type_name -> weir.v1.ReportKind
-	33, // 51: weir.v1.ReportAck.pairs:type_name -> weir.v1.ReportedPair
-	4,  // 52: weir.v1.BarrierAnswer.answers:type_name -> weir.v1.ReportAnswer
-	21, // 53: weir.v1.AskBarriers.key:type_name -> weir.v1.BarrierKey
-	44, // 54: weir.v1.Release.watermark:type_name -> weir.v1.Position
-	26, // 55: weir.v1.SessionResponse.ack:type_name -> weir.v1.Ack
-	32, // 56: weir.v1.SessionResponse.orders:type_name -> weir.v1.Orders
-	34, // 57: weir.v1.SessionResponse.report_ack:type_name -> weir.v1.ReportAck
-	37, // 58: weir.v1.SessionResponse.ask_list:type_name -> weir.v1.AskList
-	39, // 59: weir.v1.SessionResponse.close:type_name -> weir.v1.Close
-	35, // 60: weir.v1.SessionResponse.barrier_answer:type_name -> weir.v1.BarrierAnswer
-	36, // 61: weir.v1.SessionResponse.ask_barriers:type_name -> weir.v1.AskBarriers
-	38, // 62: weir.v1.SessionResponse.release:type_name -> weir.v1.Release
-	5,  // 63: weir.v1.NodeSession.Register:input_type -> weir.v1.RegisterRequest
-	8,  // 64: weir.v1.NodeSession.Goodbye:input_type -> weir.v1.GoodbyeRequest
-	10, // 65: weir.v1.NodeSession.ReportExit:input_type -> weir.v1.ReportExitRequest
-	25, // 66: weir.v1.NodeSession.Session:input_type -> weir.v1.SessionRequest
-	6,  // 67: weir.v1.NodeSession.Register:output_type -> weir.v1.RegisterResponse
-	9,  // 68: weir.v1.NodeSession.Goodbye:output_type -> weir.v1.GoodbyeResponse
-	11, // 69: weir.v1.NodeSession.ReportExit:output_type -> weir.v1.ReportExitResponse
-	40, // 70: weir.v1.NodeSession.Session:output_type -> weir.v1.SessionResponse
-	67, // [67:71] is the sub-list for method output_type
-	63, // [63:67] is the sub-list for method input_type
-	63, // [63:63] is the sub-list for extension type_name
-	63, // [63:63] is the sub-list for extension extendee
-	0,  // [0:63] is the sub-list for field type_name
+	43, // 0: weir.v1.RegisterRequest.header:type_name -> weir.v1.RequestHeader
+	42, // 1: weir.v1.RegisterRequest.labels:type_name -> weir.v1.RegisterRequest.LabelsEntry
+	0,  // 2: weir.v1.RegisterRequest.barriers:type_name -> weir.v1.BarrierSupport
+	44, // 3: weir.v1.RegisterResponse.header:type_name -> weir.v1.ResponseHeader
+	45, // 4: weir.v1.PlacementPosition.position:type_name -> weir.v1.Position
+	43, // 5: weir.v1.GoodbyeRequest.header:type_name -> weir.v1.RequestHeader
+	8,  // 6: weir.v1.GoodbyeRequest.stopped:type_name -> weir.v1.PlacementPosition
+	44, // 7: weir.v1.GoodbyeResponse.header:type_name -> weir.v1.ResponseHeader
+	43, // 8: weir.v1.ReportExitRequest.header:type_name -> weir.v1.RequestHeader
+	44, // 9: weir.v1.ReportExitResponse.header:type_name -> weir.v1.ResponseHeader
+	45, // 10: weir.v1.Crew.minimum:type_name -> weir.v1.Position
+	46, // 11: weir.v1.Heartbeat.progress:type_name -> weir.v1.Progress
+	14, // 12: weir.v1.Heartbeat.crews:type_name -> weir.v1.Crew
+	17, // 13: weir.v1.Heartbeat.traffic:type_name -> weir.v1.Traffic
+	16, // 14: weir.v1.Heartbeat.watchers:type_name -> weir.v1.Watchers
+	18, // 15: weir.v1.Traffic.unreached:type_name -> weir.v1.Unreached
+	8,  // 16: weir.v1.PlacementReport.placement:type_name -> weir.v1.PlacementPosition
+	1,  // 17: weir.v1.PlacementReport.what:type_name -> weir.v1.ReportKind
+	47, // 18: weir.v1.PlacementReport.parts:type_name -> weir.v1.ErrorParts
+	19, // 19: weir.v1.Report.reports:type_name -> weir.v1.PlacementReport
+	45, // 20: weir.v1.BarrierKey.at:type_name -> weir.v1.Position
+	22, // 21: weir.v1.BarrierReport.key:type_name -> weir.v1.BarrierKey
+	2,  // 22: weir.v1.BarrierReport.what:type_name -> weir.v1.BarrierSaid
+	21, // 23: weir.v1.BarrierReport.pairs:type_name -> weir.v1.Pair
+	45, // 24: weir.v1.BarrierReport.earlier:type_name -> weir.v1.Position
+	48, // 25: weir.v1.BarrierReport.spec:type_name -> weir.v1.BarrierSpec
+	32, // 26: weir.v1.BarrierReport.traces:type_name -> weir.v1.TableTrace
+	23, // 27: weir.v1.BarrierReports.reports:type_name -> weir.v1.BarrierReport
+	21, // 28: weir.v1.PairList.pairs:type_name -> weir.v1.Pair
+	13, // 29: weir.v1.SessionRequest.hello:type_name -> weir.v1.Hello
+	15, // 30: weir.v1.SessionRequest.heartbeat:type_name -> weir.v1.Heartbeat
+	20, // 31: weir.v1.SessionRequest.report:type_name -> weir.v1.Report
+	25, // 32: weir.v1.SessionRequest.list:type_name -> weir.v1.PairList
+	24, // 33: weir.v1.SessionRequest.barrier_reports:type_name -> weir.v1.BarrierReports
+	49, // 34: weir.v1.Work.span:type_name -> weir.v1.Span
+	45, // 35: weir.v1.Work.start:type_name -> weir.v1.Position
+	45, // 36: weir.v1.Work.sync_point_after:type_name -> weir.v1.Position
+	45, // 37: weir.v1.Work.origin:type_name -> weir.v1.Position
+	30, // 38: weir.v1.Work.barrier:type_name -> weir.v1.BarrierOrder
+	3,  // 39: weir.v1.Order.kind:type_name -> weir.v1.OrderKind
+	28, // 40: weir.v1.Order.work:type_name -> weir.v1.Work
+	22, // 41: weir.v1.BarrierOrder.key:type_name -> weir.v1.BarrierKey
+	4,  // 42: weir.v1.BarrierOrder.action:type_name -> weir.v1.BarrierAction
+	21, // 43: weir.v1.BarrierOrder.pairs:type_name -> weir.v1.Pair
+	50, // 44: weir.v1.BarrierOrder.tables:type_name -> weir.v1.TableRef
+	50, // 45: weir.v1.BarrierOrder.spared:type_name -> weir.v1.TableRef
+	31, // 46: weir.v1.BarrierOrder.moves:type_name -> weir.v1.TableMove
+	51, // 47: weir.v1.BarrierOrder.arrivals:type_name -> weir.v1.Arrival
+	50, // 48: weir.v1.TableMove.from:type_name -> weir.v1.TableRef
+	50, // 49: weir.v1.TableMove.to:type_name -> weir.v1.TableRef
+	29, // 50: weir.v1.Orders.orders:type_name -> weir.v1.Order
+	30, // 51: weir.v1.Orders.barriers:type_name -> weir.v1.BarrierOrder
+	21, // 52: weir.v1.ReportedPair.pair:type_name -> weir.v1.Pair
+	1,  // 53: weir.v1.ReportedPair.what:type_name -> weir.v1.ReportKind
+	34, // 54: weir.v1.ReportAck.pairs:type_name -> weir.v1.ReportedPair
+	5,  // 55: weir.v1.BarrierAnswer.answers:type_name -> weir.v1.ReportAnswer
+	22, // 56: weir.v1.AskBarriers.key:type_name -> weir.v1.BarrierKey
+	45, // 57: weir.v1.Release.watermark:type_name -> weir.v1.Position
+	27, // 58: weir.v1.SessionResponse.ack:type_name -> weir.v1.Ack
+	33, // 59: weir.v1.SessionResponse.orders:type_name -> weir.v1.Orders
+	35, // 60: weir.v1.SessionResponse.report_ack:type_name -> weir.v1.ReportAck
+	38, // 61: weir.v1.SessionResponse.ask_list:type_name -> weir.v1.AskList
+	40, // 62: weir.v1.SessionResponse.close:type_name -> weir.v1.Close
+	36, // 63: weir.v1.SessionResponse.barrier_answer:type_name -> weir.v1.BarrierAnswer
+	37, // 64: weir.v1.SessionResponse.ask_barriers:type_name -> weir.v1.AskBarriers
+	39, // 65: weir.v1.SessionResponse.release:type_name -> weir.v1.Release
+	6,  // 66: weir.v1.NodeSession.Register:input_type -> weir.v1.RegisterRequest
+	9,  // 67: weir.v1.NodeSession.Goodbye:input_type -> weir.v1.GoodbyeRequest
+	11, // 68: weir.v1.NodeSession.ReportExit:input_type -> weir.v1.ReportExitRequest
+	26, // 69: weir.v1.NodeSession.Session:input_type -> weir.v1.SessionRequest
+	7,  // 70: weir.v1.NodeSession.Register:output_type -> weir.v1.RegisterResponse
+	10, // 71: weir.v1.NodeSession.Goodbye:output_type -> weir.v1.GoodbyeResponse
+	12, // 72: weir.v1.NodeSession.ReportExit:output_type -> weir.v1.ReportExitResponse
+	41, // 73: weir.v1.NodeSession.Session:output_type -> weir.v1.SessionResponse
+	70, // [70:74] is the sub-list for method output_type
+	66, // [66:70] is the sub-list for method input_type
+	66, // [66:66] is the sub-list for extension type_name
+	66, // [66:66] is the sub-list for extension extendee
+	0,  // [0:66] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_session_proto_init() }
@@ -3966,7 +4138,7 @@ func file_weir_v1_session_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_session_proto_rawDesc), len(file_weir_v1_session_proto_rawDesc)),
-			NumEnums:      5,
+			NumEnums:      6,
 			NumMessages:   37,
 			NumExtensions: 0,
 			NumServices:   1,

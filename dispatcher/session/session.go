@@ -68,6 +68,8 @@ type RunningSet struct {
 	// Minimum is the lowest position in the set. A dispatcher that has stopped counts until its final report is acknowledged.
 	// One that is blocked at a barrier counts as just before the barrier, until its "written" or "passed" is acknowledged.
 	Minimum fsm.Position
+	// Slowest is the dispatcher with that position. It is optional, and only a group's worker sets it.
+	Slowest fsm.DispatcherID
 }
 
 // ReasonBarrierStalled is the [Progress.StallReason] of a dispatcher whose sink has been applying a schema change for long.
@@ -299,11 +301,12 @@ type Registration struct {
 	Successor bool
 	// Group is the shard group to join, as in fsm.RegisterNode.
 	Group string
-	// WarmUpMS, Resizable, Receipts and FailsafeMS are as in fsm.RegisterNode.
+	// WarmUpMS, Resizable, Receipts, FailsafeMS and Barriers are as in fsm.RegisterNode.
 	WarmUpMS   uint32
 	Resizable  bool
 	Receipts   bool
 	FailsafeMS uint32
+	Barriers   fsm.BarrierSupport
 }
 
 // Registered is the response to a Registration, with the lease duration that the node must use.
@@ -318,4 +321,6 @@ type Registered struct {
 	Group string
 	// FailsafeMS is the limit that the cluster has recorded.
 	FailsafeMS uint32
+	// Barriers means that the cluster has recorded the worker's support for barriers.
+	Barriers bool
 }

@@ -65,7 +65,7 @@ func New[T any](config Config[T]) (*Service[T], error) {
 	f.probing.Go(f.probePeers)
 	s := &Service[T]{config: config, forwarder: f, dispatch: &dispatch{forwarder: f}}
 	w := &s.config.Worker
-	w.ReportsReady, w.Receipts, w.Traffic, w.WarmUp = true, true, &f.meter, s.warmUp
+	w.ReportsReady, w.Receipts, w.NoBarriers, w.Traffic, w.WarmUp = true, true, true, &f.meter, s.warmUp
 	return s, nil
 }
 

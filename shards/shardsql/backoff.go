@@ -22,13 +22,14 @@ func (b *backoff) next() time.Duration {
 
 func (b *backoff) wait(ctx context.Context) error { return clock.Sleep(ctx, b.timers, b.next()) }
 
-func (b *backoff) waitOrWake(ctx context.Context, woken <-chan struct{}) {
+func (b *backoff) waitOrWake(ctx context.Context, woken, barrier <-chan struct{}) {
 	timer := b.timers.NewTimer(b.next())
 	defer timer.Stop()
 	select {
 	case <-timer.C():
 	case <-woken:
 		b.reset() // a query may hold the new work back until an older transaction has ended
+	case <-barrier:
 	case <-ctx.Done():
 	}
 }

@@ -67,6 +67,18 @@ func elapsedAt(shard *worker.Shard, t time.Time) time.Duration {
 	return (shard.Worker().Node.Elapsed() - clock.Wall().Sub(t)).Round(time.Millisecond)
 }
 
+// between runs a transaction between the shard's barriers. One that only reads need not wait for them.
+func (c *call) between(ctx context.Context, transact func() error) (err error) {
+	if c.mode.ReadOnly {
+		return transact()
+	}
+	if err := c.shard.BeginWrite(ctx); err != nil {
+		return err
+	}
+	defer func() { c.shard.EndWrite(!errors.Is(err, ErrCommitUnknown)) }()
+	return transact()
+}
+
 func (c *call) run(ctx context.Context, work func() error) error {
 	owner := c.claim.owner.Load()
 	c.supervisor = newSupervisor(ctx, c.shard, owner != nil && owner.Dialect == sqlfence.PostgreSQL)

@@ -59,7 +59,7 @@ func (p *Pool[T]) Consume(
 	c := &consumer[T]{pool: p, shard: s, name: name, fn: fn, options: options}
 	c.lookout = lookout{shard: shard, cursor: name, events: sqlfence.Events(events), db: p.db, connect: c.onConnection}
 	defer c.lookout.endWait()
-	return repeat(ctx, s, options, c.step)
+	return p.repeat(ctx, s, options, c.step)
 }
 
 // consumer is the state of one call of Consume.

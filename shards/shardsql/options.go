@@ -17,6 +17,7 @@ type settings struct {
 	isolation                           sql.IsolationLevel
 	retryFor, idleTimeout, pollInterval time.Duration
 	waker                               *Waker
+	noArrival                           bool
 }
 
 func newSettings(shard *worker.Shard, options []Option) settings {
@@ -52,3 +53,7 @@ func IdleTimeout(d time.Duration) Option { return func(s *settings) { s.idleTime
 // PollInterval sets the longest wait of [Poll] between transactions that find no work. The default is 1 s. Poll never waits for
 // more than a quarter of the worker's progress deadline.
 func PollInterval(d time.Duration) Option { return func(s *settings) { s.pollInterval = d } }
+
+// NoArrival keeps [Poll] and [Consume] from arriving at barriers, for a handler that reads [shards.Shard.Barriers] itself. Their
+// transactions still wait while the shard is at a barrier.
+func NoArrival() Option { return func(s *settings) { s.noArrival = true } }

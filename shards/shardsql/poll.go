@@ -8,10 +8,18 @@ import (
 	"github.com/weir-project/weir/shards/internal/worker"
 )
 
-// repeat calls step until ctx is canceled, and waits whenever step has found nothing.
-func repeat(ctx context.Context, s *shards.Shard, options []Option, step func(context.Context) (busy bool, err error)) error {
+type stepFunc func(context.Context) (busy bool, err error)
+
+// repeat calls step until ctx is canceled, and waits whenever step has found nothing. Between two steps, it arrives at barriers.
+func (p *Pool[T]) repeat(ctx context.Context, s *shards.Shard, options []Option, step stepFunc) error {
 	shard := (*worker.Shard)(s)
 	config := newSettings(shard, options)
+	if !config.noArrival {
+		if err := shard.ArriveByPolls(); err != nil {
+			return err
+		}
+		step = p.arriveOr(s, options, step)
+	}
 	idle := backoff{timers: shard.Worker().Timers, limit: config.pollInterval}
 	if deadline := shard.Worker().ProgressDeadline; deadline > 0 {
 		idle.limit = min(idle.limit, deadline/4) // the rest is for the transaction
@@ -31,9 +39,28 @@ func repeat(ctx context.Context, s *shards.Shard, options []Option, step func(co
 			return err
 		case busy:
 			idle.reset()
+		case config.noArrival:
+			idle.waitOrWake(ctx, woken, nil)
 		default:
-			idle.waitOrWake(ctx, woken)
+			if asked, changed := shard.Asked(); !asked {
+				idle.waitOrWake(ctx, woken, changed)
+			}
 		}
 	}
 	return nil
+}
+
+// arriveOr returns a step that arrives instead of working while a barrier waits for the shard. It claims the shard first, or a paused
+// predecessor could still commit during the action.
+func (p *Pool[T]) arriveOr(s *shards.Shard, options []Option, step stepFunc) stepFunc {
+	shard := (*worker.Shard)(s)
+	return func(ctx context.Context) (bool, error) {
+		if asked, _ := shard.Asked(); !asked {
+			return step(ctx)
+		}
+		if err := p.Claim(ctx, s, options...); err != nil {
+			return false, err
+		}
+		return true, shard.ArriveIfAsked()
+	}
 }

@@ -31,14 +31,16 @@ func (p *Pool[T]) Do(ctx context.Context, s *shards.Shard, fn func(context.Conte
 		}
 		return p.bind(tx, conn, fn), nil
 	}
-	return c.run(ctx, func() error {
-		return c.retry(func() error { return c.attempt(p.beginsOnConn, begin) })
+	return c.between(ctx, func() error {
+		return c.run(ctx, func() error {
+			return c.retry(func() error { return c.attempt(p.beginsOnConn, begin) })
+		})
 	})
 }
 
 // Poll is the function [Poll] for the pool's transactions.
 func (p *Pool[T]) Poll(ctx context.Context, s *shards.Shard, fn func(context.Context, T) (int, error), options ...Option) error {
-	return repeat(ctx, s, options, func(ctx context.Context) (bool, error) {
+	return p.repeat(ctx, s, options, func(ctx context.Context) (bool, error) {
 		var items int
 		err := p.Do(ctx, s, func(ctx context.Context, tx T) (err error) {
 			items, err = fn(ctx, tx)
@@ -70,9 +72,19 @@ func (p *Pool[T]) Claim(ctx context.Context, s *shards.Shard, options ...Option)
 // Call [Pool.Claim] before you begin: a claim must commit by itself, and open transactions may hold all connections. Begin with a
 // context that a planned stop does not cancel, because database/sql rolls back as soon as that context ends.
 func (p *Pool[T]) Commit(ctx context.Context, s *shards.Shard, tx T, fn func(context.Context, T) error, options ...Option) error {
-	c := newCall(p.db, s, options)
+	c, t, admitted := newCall(p.db, s, options), p.bind(tx, nil, fn), false
+	err := c.between(ctx, func() error {
+		admitted = true
+		return p.commit(ctx, c, t)
+	})
+	if !admitted {
+		_ = t.Rollback(context.WithoutCancel(ctx))
+	}
+	return err
+}
+
+func (p *Pool[T]) commit(ctx context.Context, c *call, t transaction) error {
 	return c.run(ctx, func() error {
-		t := p.bind(tx, nil, fn)
 		err := p.check(c.settings)
 		if c.claim.owner.Load() == nil {
 			err = fmt.Errorf("%w: the shard is not claimed; call Claim before you begin the transaction", sqlfence.ErrUnavailable)

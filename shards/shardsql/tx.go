@@ -37,6 +37,8 @@ func Do(ctx context.Context, db *sql.DB, s *shards.Shard, fn func(context.Contex
 //
 // fn returns how many items it has processed, which Poll adds to the shard's load after the commit. While there are none, Poll waits
 // between transactions, for up to [PollInterval] or until it is woken; see [WakeOn].
+//
+// If a client requests a barrier, Poll arrives between two transactions, and continues when the barrier has ended.
 func Poll(ctx context.Context, db *sql.DB, s *shards.Shard, fn func(context.Context, *sql.Tx) (int, error), options ...Option) error {
 	return standardPool(db).Poll(ctx, s, fn, options...)
 }

@@ -4,6 +4,8 @@ import (
 	"strings"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/weir-project/weir/fsm"
 )
 
 // Limit bounds one field.
@@ -72,13 +74,14 @@ func limits() map[string]Limit {
 		SourceTable.children TableVerification.differences TaskFailure.problems TaskResult.source_tables TaskResult.slots TaskResult.warnings
 		TaskResult.sources Heartbeat.crews ReconciliationResult.differences ReconciliationResult.updates`)
 	set(Limit{Count: longList}, `GoodbyeRequest.stopped PairList.pairs BarrierReport.pairs BarrierReport.except`)
+	set(Limit{Bytes: fsm.MaxArrivalValue, Count: fsm.MaxBarrierShards}, `BarrierReport.values`)
 	set(Limit{Count: 8}, `Traffic.unreached`)
 	return table
 }
 
 // workerCounts has the lists of which a group's worker needs fewer elements than an agent. The leader keeps them for each session.
 func workerCounts() map[string]int {
-	return map[string]int{"Heartbeat.crews": 16, "BarrierReports.reports": 0}
+	return map[string]int{"Heartbeat.crews": 16, "BarrierReports.reports": 16}
 }
 
 // NeedsLimit reports whether a field can have any size.

@@ -58,10 +58,13 @@ type Config struct {
 	Resizable bool
 	Receipts  bool
 	Failsafe  time.Duration
+	Barriers  fsm.BarrierSupport
 	// Traffic, if set, is called for each heartbeat. It must not block.
 	Traffic func() *session.Traffic
 	// Watchers is like Traffic.
 	Watchers func() *session.Watchers
+	// HasPositions, if set, is like Traffic. A group's worker sends its running set only once that returns true.
+	HasPositions func() bool
 
 	// Clock and Timers default to the system clock.
 	Clock  clock.Clock

@@ -164,7 +164,7 @@ func (n *Node) registration() session.Registration {
 		Protocol: session.Protocol, HighestGeneration: n.highestGeneration(),
 		BootID: n.cfg.Lock.BootID, LockDevice: n.cfg.Lock.Device, LockInode: n.cfg.Lock.Inode,
 		Labels: n.cfg.Labels, Weight: n.cfg.Weight, Group: n.cfg.Group, WarmUpMS: uint32(n.cfg.WarmUp.Milliseconds()),
-		Resizable: n.cfg.Resizable, Receipts: n.cfg.Receipts, FailsafeMS: uint32(n.cfg.Failsafe.Milliseconds()),
+		Resizable: n.cfg.Resizable, Receipts: n.cfg.Receipts, FailsafeMS: uint32(n.cfg.Failsafe.Milliseconds()), Barriers: n.cfg.Barriers,
 	}
 	r.Successor = n.cfg.Lock.Proves() && n.ranges.len() == 0
 	return r

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/dispatcher/session"
+	"github.com/weir-project/weir/fsm"
 )
 
 // A heartbeat describes the node's placements in two ways. Its running sets are complete, because watermarks depend on them, but
@@ -129,15 +130,18 @@ func (inc *Incarnation) runningSets() []session.RunningSet {
 	for _, feed := range slices.Sorted(maps.Keys(inc.table.RunningSets)) {
 		running := inc.table.RunningSets[feed]
 		set := session.RunningSet{Changefeed: feed, SetHash: running.Hash}
-		first := true
+		first, slowest := true, fsm.DispatcherID(0)
 		for pair, e := range running.Members {
 			at := e.At
 			if p := inc.active[pair]; p != nil {
 				at = p.runner.Position()
 			}
 			if first || at.Less(set.Minimum) {
-				set.Minimum, first = at, false
+				set.Minimum, slowest, first = at, pair.Dispatcher, false
 			}
+		}
+		if inc.node.cfg.Group != "" {
+			set.Slowest = slowest
 		}
 		out = append(out, set)
 	}

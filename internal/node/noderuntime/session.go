@@ -285,7 +285,7 @@ func (inc *Incarnation) heartbeat(stream session.NodeStream) error {
 	h.OrdersTerm, h.OrdersIndex = inc.table.Applied.Term, inc.table.Applied.Index
 	h.SetHash, h.Dispatchers = inc.table.SetHash, inc.table.Counted
 	h.Progress = inc.progress()
-	if inc.node.cfg.Group == "" {
+	if has := inc.node.cfg.HasPositions; inc.node.cfg.Group == "" || (has != nil && has()) {
 		h.Crews = inc.runningSets()
 	}
 	inc.mu.Unlock()

@@ -28,6 +28,7 @@ func resultMappings() []resultMapping {
 		{fsm.SetMismatch, weirv1.ReportAnswer_REPORT_ANSWER_SET_MISMATCH},
 		{fsm.StalePermission, weirv1.ReportAnswer_REPORT_ANSWER_STALE_PERMISSION},
 		{fsm.Malformed, weirv1.ReportAnswer_REPORT_ANSWER_MALFORMED},
+		{fsm.BarrierCanceled, weirv1.ReportAnswer_REPORT_ANSWER_CANCELED},
 	}
 }
 
@@ -81,7 +82,7 @@ func fromBarrierReport(r fsm.BarrierReport) *weirv1.BarrierReport {
 	out := &weirv1.BarrierReport{
 		Key: fromKey(r.Key), What: weirv1.BarrierSaid(r.What), Pairs: mapSlice(r.Pairs, fromPair), All: r.All, SetHash: r.SetHash,
 		Except:     mapSlice(r.Except, func(id fsm.DispatcherID) uint64 { return uint64(id) }),
-		Permission: r.Permission, Earlier: FromPosition(r.Earlier),
+		Permission: r.Permission, Earlier: FromPosition(r.Earlier), Name: r.Name, Values: r.Values,
 	}
 	if r.What == fsm.BarrierReportWaiting {
 		out.Spec, out.Traces = FromSpec(&r.Spec), mapSlice(r.Spec.Traces, fromTrace)
@@ -94,8 +95,11 @@ func toBarrierReport(r *weirv1.BarrierReport) (fsm.BarrierReport, error) {
 	if err != nil {
 		return fsm.BarrierReport{}, err
 	}
-	if r.GetWhat() <= weirv1.BarrierSaid_BARRIER_SAID_UNSPECIFIED || r.GetWhat() > weirv1.BarrierSaid_BARRIER_SAID_UNKNOWN {
+	if r.GetWhat() <= weirv1.BarrierSaid_BARRIER_SAID_UNSPECIFIED || r.GetWhat() > weirv1.BarrierSaid_BARRIER_SAID_FOUND {
 		return fsm.BarrierReport{}, fmt.Errorf("unknown barrier report kind %d", r.GetWhat())
+	}
+	if values := len(r.GetValues()); values > 0 && values != len(r.GetPairs()) {
+		return fsm.BarrierReport{}, fmt.Errorf("a barrier report has %d values for %d pairs", values, len(r.GetPairs()))
 	}
 	earlier, err := ToPosition(r.GetEarlier())
 	if err != nil {
@@ -106,7 +110,7 @@ func toBarrierReport(r *weirv1.BarrierReport) (fsm.BarrierReport, error) {
 	return fsm.BarrierReport{
 		Key: key, What: fsm.BarrierReportKind(r.GetWhat()), Pairs: mapSlice(r.GetPairs(), toPair), All: r.GetAll(), SetHash: r.GetSetHash(),
 		Except:     mapSlice(r.GetExcept(), func(id uint64) fsm.DispatcherID { return fsm.DispatcherID(id) }),
-		Permission: r.GetPermission(), Earlier: earlier, Spec: spec,
+		Permission: r.GetPermission(), Earlier: earlier, Spec: spec, Name: r.GetName(), Values: r.GetValues(),
 	}, err
 }
 
@@ -114,7 +118,7 @@ func fromBarrierOrder(o fsm.BarrierOrder) *weirv1.BarrierOrder {
 	return &weirv1.BarrierOrder{
 		Key: fromKey(o.Key), Action: weirv1.BarrierAction(o.Action), Permission: o.Permission, Pairs: mapSlice(o.Pairs, fromPair),
 		All: o.All, SetHash: o.SetHash, Tables: mapSlice(o.Tables, fromTableRef), Spared: mapSlice(o.Spared, fromTableRef),
-		Traced: o.Traced, Moves: mapSlice(o.Moves, fromMove),
+		Traced: o.Traced, Moves: mapSlice(o.Moves, fromMove), Name: o.Name, Arrivals: mapSlice(o.Arrivals, FromArrival),
 	}
 }
 
@@ -123,14 +127,38 @@ func toBarrierOrder(o *weirv1.BarrierOrder) (fsm.BarrierOrder, error) {
 	if err != nil {
 		return fsm.BarrierOrder{}, err
 	}
-	if o.GetAction() <= weirv1.BarrierAction_BARRIER_ACTION_UNSPECIFIED || o.GetAction() > weirv1.BarrierAction_BARRIER_ACTION_PASS {
+	if o.GetAction() <= weirv1.BarrierAction_BARRIER_ACTION_UNSPECIFIED || o.GetAction() > weirv1.BarrierAction_BARRIER_ACTION_CANCEL {
 		return fsm.BarrierOrder{}, fmt.Errorf("unknown barrier order action %d", o.GetAction())
 	}
 	return fsm.BarrierOrder{
 		Key: key, Action: fsm.BarrierAction(o.GetAction()), Permission: o.GetPermission(), Pairs: mapSlice(o.GetPairs(), toPair),
 		All: o.GetAll(), SetHash: o.GetSetHash(), Tables: mapSlice(o.GetTables(), toTableRef), Spared: mapSlice(o.GetSpared(), toTableRef),
-		Traced: o.GetTraced(), Moves: mapSlice(o.GetMoves(), toMove),
+		Traced: o.GetTraced(), Moves: mapSlice(o.GetMoves(), toMove), Name: o.GetName(), Arrivals: mapSlice(o.GetArrivals(), toArrival),
 	}, nil
+}
+
+// FromArrival encodes a shard's value.
+func FromArrival(a fsm.Arrival) *weirv1.Arrival {
+	return &weirv1.Arrival{Shard: a.Shard, Count: a.Count, Value: a.Value, Token: uint64(a.Epoch)}
+}
+
+func toArrival(a *weirv1.Arrival) fsm.Arrival {
+	return fsm.Arrival{Shard: a.GetShard(), Count: a.GetCount(), Value: a.GetValue(), Epoch: fsm.Epoch(a.GetToken())}
+}
+
+func fromNotice(n fsm.BarrierNotice) *weirv1.BarrierOrder {
+	if n.Action == 0 {
+		return nil
+	}
+	return fromBarrierOrder(fsm.BarrierOrder{Key: n.Key, Name: n.Name, Action: n.Action})
+}
+
+func toNotice(o *weirv1.BarrierOrder) (fsm.BarrierNotice, error) {
+	if o == nil {
+		return fsm.BarrierNotice{}, nil
+	}
+	order, err := toBarrierOrder(o)
+	return fsm.BarrierNotice{Key: order.Key, Name: order.Name, Action: order.Action}, err
 }
 
 // FromSpec encodes a barrier spec.

@@ -109,7 +109,7 @@ func fromOrder(o fsm.Order) *weirv1.Order {
 			Span: FromSpan(w.Span), Start: FromPosition(w.Start), ChangefeedId: uint64(w.ChangefeedID), Trigger: w.Trigger,
 			SyncPointEvery: w.SyncPointEvery, SyncPointAfter: FromPosition(w.SyncPointAfter),
 			Group: w.Group, Shard: w.Shard, ShardCount: w.ShardCount, Predecessors: string(w.Predecessors), SourceId: uint32(w.SourceID),
-			Cursors: string(w.Cursors), Notes: string(w.Notes),
+			Cursors: string(w.Cursors), Notes: string(w.Notes), Barrier: fromNotice(w.Barrier),
 		}
 		if w.Written {
 			out.Work.Origin = FromPosition(w.Origin)
@@ -142,6 +142,7 @@ func toOrder(o *weirv1.Order) (fsm.Order, error) {
 	after, afterErr := ToPosition(o.GetWork().GetSyncPointAfter())
 	origin, originErr := ToPosition(o.GetWork().GetOrigin())
 	w := o.GetWork()
+	notice, noticeErr := toNotice(w.GetBarrier())
 	out.Work = fsm.Work{
 		Changefeed: w.GetChangefeed(), Run: w.GetRun(), Source: w.GetSource(), Sink: w.GetSink(), SinkFenced: w.GetSinkFenced(),
 		SinkMaxWriteMS: w.GetSinkMaxWriteMs(), Schema: w.GetSchema(), Table: w.GetTable(), TableID: fsm.TableID(w.GetTableId()),
@@ -149,8 +150,9 @@ func toOrder(o *weirv1.Order) (fsm.Order, error) {
 		SyncPointEvery: w.GetSyncPointEvery(), SyncPointAfter: after, Written: w.GetOrigin() != nil, Origin: origin,
 		Group: w.GetGroup(), Shard: w.GetShard(), ShardCount: w.GetShardCount(), SourceID: fsm.SourceID(w.GetSourceId()),
 		Predecessors: fsm.Predecessors(w.GetPredecessors()), Cursors: fsm.Cursors(w.GetCursors()), Notes: fsm.Notes(w.GetNotes()),
+		Barrier: notice,
 	}
-	return out, errors.Join(err, afterErr, originErr)
+	return out, errors.Join(err, afterErr, originErr, noticeErr)
 }
 
 func fromReported(p session.ReportedPair) *weirv1.ReportedPair {

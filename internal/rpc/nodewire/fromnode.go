@@ -94,12 +94,14 @@ func toWatchers(w *weirv1.Watchers) *session.Watchers {
 }
 
 func fromRunningSet(c session.RunningSet) *weirv1.Crew {
-	return &weirv1.Crew{ChangefeedId: uint64(c.Changefeed), SetHash: c.SetHash, Minimum: FromPosition(c.Minimum)}
+	return &weirv1.Crew{ChangefeedId: uint64(c.Changefeed), SetHash: c.SetHash, Minimum: FromPosition(c.Minimum), Slowest: uint64(c.Slowest)}
 }
 
 func toRunningSet(c *weirv1.Crew) (session.RunningSet, error) {
 	at, err := ToPosition(c.GetMinimum())
-	return session.RunningSet{Changefeed: fsm.ChangefeedID(c.GetChangefeedId()), SetHash: c.GetSetHash(), Minimum: at}, err
+	return session.RunningSet{
+		Changefeed: fsm.ChangefeedID(c.GetChangefeedId()), SetHash: c.GetSetHash(), Minimum: at, Slowest: fsm.DispatcherID(c.GetSlowest()),
+	}, err
 }
 
 func toHeartbeat(h *weirv1.Heartbeat) (*session.Heartbeat, error) {

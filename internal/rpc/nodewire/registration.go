@@ -1,6 +1,8 @@
 package nodewire
 
 import (
+	"math"
+
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
@@ -14,7 +16,7 @@ func FromRegistration(r session.Registration) *weirv1.RegisterRequest {
 		Cluster: r.Cluster, Node: string(r.Node), Address: r.Address, LeaseMs: r.LeaseMS, ClockClass: uint32(r.ClockClass),
 		Protocol: r.Protocol, BootId: r.BootID, LockDevice: r.LockDevice, LockInode: r.LockInode,
 		HighestGeneration: uint64(r.HighestGeneration), Labels: labels.ToMap(r.Labels), Weight: r.Weight, Group: r.Group,
-		WarmUpMs: r.WarmUpMS, Resizable: r.Resizable, Receipts: r.Receipts, FailsafeMs: r.FailsafeMS,
+		WarmUpMs: r.WarmUpMS, Resizable: r.Resizable, Receipts: r.Receipts, FailsafeMs: r.FailsafeMS, Barriers: weirv1.BarrierSupport(r.Barriers),
 	}
 }
 
@@ -29,6 +31,7 @@ func ToRegisterNode(r *weirv1.RegisterRequest) (*fsm.RegisterNode, error) {
 		Protocol: r.GetProtocol(), BootID: r.GetBootId(), LockDevice: r.GetLockDevice(), LockInode: r.GetLockInode(),
 		Gone: fsm.Exit{Incarnation: fsm.Incarnation(r.GetGone())}, Group: r.GetGroup(), WarmUpMS: r.GetWarmUpMs(),
 		Resizable: r.GetResizable(), Receipts: r.GetReceipts(), FailsafeMS: r.GetFailsafeMs(),
+		Barriers: fsm.BarrierSupport(min(uint32(r.GetBarriers()), math.MaxUint8)), // Apply rejects an unknown one
 	}, nil
 }
 
@@ -37,7 +40,7 @@ func ToRegistered(r *weirv1.RegisterResponse) session.Registered {
 	return session.Registered{
 		Cluster: r.GetCluster(), Incarnation: fsm.Incarnation(r.GetIncarnation()), LeaseMS: r.GetLeaseMs(),
 		Index: r.GetHeader().GetIndex(), Term: r.GetHeader().GetTerm(), TickMS: r.GetTickMs(), HeartbeatMS: r.GetHeartbeatMs(),
-		Group: r.GetGroup(), FailsafeMS: r.GetFailsafeMs(),
+		Group: r.GetGroup(), FailsafeMS: r.GetFailsafeMs(), Barriers: r.GetBarriers(),
 	}
 }
 

@@ -124,6 +124,9 @@ func (r *runner) reviewProgress() (wait time.Duration) {
 		r.ClearStall(&r.progress)
 		return 0
 	}
+	if r.arrival.waiting.Load() { // before the next read, since the wait ends by noting progress
+		return deadline
+	}
 	last := time.Duration(r.progress.last.Load())
 	if now-last < deadline {
 		return deadline - (now - last)

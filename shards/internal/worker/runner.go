@@ -25,10 +25,6 @@ type runner struct {
 	warmUp *warmUp         // nil unless the worker has warmed up for the shard ahead of its start
 }
 
-func newRunner(parent context.Context, w *Worker, inc *noderuntime.Incarnation, p *noderuntime.Placement) *runner {
-	return &runner{Shard: &Shard{worker: w, inc: inc, placement: p}, parent: parent}
-}
-
 // Run implements noderuntime.Runner. The end of the incarnation closes the gate, so the hard context adds nothing.
 func (r *runner) Run(_, soft context.Context) noderuntime.FinalReport {
 	if r.warmUp != nil {
@@ -45,7 +41,7 @@ func (r *runner) Run(_, soft context.Context) noderuntime.FinalReport {
 	defer release()
 	ctx, cancel := context.WithCancelCause(r.parent)
 	defer cancel(nil)
-	r.opening, r.cancel = opening, cancel
+	r.opening, r.handler, r.cancel = opening, ctx, cancel
 	r.owned, r.endOwned = context.WithCancel(context.Background())
 	endCalls := r.beginLasting()
 	lapsed := leased.Done()
@@ -151,6 +147,9 @@ func (r *runner) handle(ctx context.Context) (err error) {
 	if !r.worker.ReportsReady {
 		r.Ready()
 	}
+	if err := r.hold(ctx); err != nil {
+		return err
+	}
 	return r.worker.Handler(ctx, r.Shard)
 }
 
@@ -169,7 +168,7 @@ func (r *runner) classify(ctx context.Context, err error) noderuntime.FinalRepor
 	if errors.Is(context.Cause(ctx), ErrNoProgress) {
 		return r.stuckReport(err)
 	}
-	if lost, ok := errors.AsType[*LostError](r.Check()); ok {
+	if lost, ok := errors.AsType[*LostError](r.Check()); ok && lost.Reason != reasonLeftBarrier {
 		return noderuntime.FinalReport{Reason: lost.Reason, Detail: lost.Detail, Fatal: lost.Parks, Failure: session.Failure{NewerToken: lost.NewerToken}}
 	}
 	_, fatal := errors.AsType[*FatalError](err)
@@ -271,8 +270,8 @@ func (r *runner) Progress(now time.Duration) session.Progress {
 	return progress
 }
 
-// Position implements noderuntime.Runner. A shard has none.
-func (*runner) Position() fsm.Position { return fsm.Position{} }
+// Position implements noderuntime.Runner. It is zero until the handler calls [Shard.Advance].
+func (r *runner) Position() fsm.Position { return fsm.Position{TS: uint64(r.reached.Load())} }
 
 // Overdue implements noderuntime.Runner. await already aborts for a hung handler, whatever has canceled it.
 func (*runner) Overdue(string) (string, bool) { return "", false }

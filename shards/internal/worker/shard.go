@@ -22,6 +22,7 @@ type Shard struct {
 	// These are set before the handler is called.
 	owned    context.Context //nolint:containedctx // it marks a point in the shard's life, and belongs to no call
 	endOwned context.CancelFunc
+	handler  context.Context //nolint:containedctx // the handler's own, for calls that must not end with their caller's
 	opening  uint64
 	cancel   context.CancelCauseFunc
 	warmed   any
@@ -39,6 +40,8 @@ type Shard struct {
 	stalls      stalls
 	lag         shardLag
 	cursors     newCursors
+	arrival     arrival
+	reached     atomic.Int64 // see Advance
 }
 
 // Work names the shard and its group.
@@ -133,5 +136,15 @@ func (s *Shard) AddLoad(n uint64) {
 	s.load.Add(n)
 	if !s.loadChanged.Swap(true) {
 		s.placement.MarkProgress()
+	}
+}
+
+// Advance raises the number that the shard contributes to its group's watermark.
+func (s *Shard) Advance(number int64) {
+	for old := s.reached.Load(); number > old && !s.reached.CompareAndSwap(old, number); {
+		old = s.reached.Load()
+	}
+	if !s.worker.advances.Load() { // a plain read keeps busy shards from contending
+		s.worker.advances.Store(true)
 	}
 }

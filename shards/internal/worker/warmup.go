@@ -6,7 +6,6 @@ import (
 	"runtime/debug"
 	"time"
 
-	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/node/noderuntime"
 )
@@ -111,34 +110,24 @@ func isClosed(c <-chan struct{}) bool {
 	}
 }
 
-// warmingWorkload is the workload of a worker that warms up. It follows the leader's orders to do so, and reports the results.
+// adoptWarmUp returns nil after a failover. There has then been no order to warm up, so the runner begins with that.
+func (l *workload) adoptWarmUp(id fsm.DispatcherID) *warmUp {
+	u := l.ahead[id]
+	delete(l.ahead, id)
+	if u == nil || u.failed() {
+		return nil
+	}
+	close(u.adopted)
+	return u
+}
+
+// obeyWarmUps follows the leader's orders to warm up.
 //
 // The leader repeats such an order for as long as the move is on its way here. Each repetition is therefore answered again, which makes
 // acknowledgements unnecessary, and a warm-up whose order has ceased is discarded.
-type warmingWorkload struct {
-	workload
-
-	worker *Worker
-	parent context.Context //nolint:containedctx // the runtime's interface cannot pass it
-	inc    *noderuntime.Incarnation
-	ahead  map[fsm.DispatcherID]*warmUp // guarded by the incarnation's lock
-}
-
-// NewRunner implements noderuntime.Workload. After a failover there has been no order to warm up, so the runner begins with that.
-func (l *warmingWorkload) NewRunner(p *noderuntime.Placement) noderuntime.Runner {
-	r := newRunner(l.parent, l.worker, l.inc, p)
-	if u := l.ahead[p.Pair.Dispatcher]; u != nil && !u.failed() {
-		r.warmUp = u
-		close(u.adopted)
-	}
-	delete(l.ahead, p.Pair.Dispatcher)
-	return r
-}
-
-// OrdersAccepted implements noderuntime.Extension.
-func (l *warmingWorkload) OrdersAccepted(orders *session.Orders) {
-	for i := range orders.Orders {
-		o := &orders.Orders[i]
+func (l *workload) obeyWarmUps(orders []fsm.Order) {
+	for i := range orders {
+		o := &orders[i]
 		u := l.ahead[o.Dispatcher]
 		if o.Kind != fsm.OrderWarmUp || l.inc.Leaving() && (u == nil || !u.succeeded()) {
 			continue
@@ -151,23 +140,10 @@ func (l *warmingWorkload) OrdersAccepted(orders *session.Orders) {
 	}
 }
 
-// SessionOpened implements noderuntime.Extension. No order could be repeated while there was no session.
-func (l *warmingWorkload) SessionOpened() {
-	for _, u := range l.ahead {
-		u.orderedAt = l.worker.Node.Elapsed()
+func (l *workload) dueWarmUps() (reports []fsm.PlacementReport) {
+	if l.worker.WarmUp == nil {
+		return nil
 	}
-}
-
-// Flush implements noderuntime.Extension.
-func (l *warmingWorkload) Flush(stream session.NodeStream) (time.Duration, error) {
-	reports := l.due()
-	if len(reports) == 0 {
-		return l.inc.Timing.Heartbeat, nil
-	}
-	return 0, stream.Send(session.FromNode{Report: &session.Report{Reports: reports}})
-}
-
-func (l *warmingWorkload) due() (reports []fsm.PlacementReport) {
 	now := l.worker.Node.Elapsed()
 	l.inc.Lock()
 	defer l.inc.Unlock()
@@ -187,12 +163,3 @@ func (l *warmingWorkload) due() (reports []fsm.PlacementReport) {
 	l.inc.SetWarm(warm)
 	return reports
 }
-
-// ReportsAcked implements noderuntime.Extension.
-func (*warmingWorkload) ReportsAcked() {}
-
-// PlacementEnded implements noderuntime.Extension.
-func (*warmingWorkload) PlacementEnded(session.Pair) {}
-
-// Receive implements noderuntime.Extension.
-func (*warmingWorkload) Receive(session.FromLeader) {}

@@ -4,7 +4,6 @@ package worker
 
 import (
 	"context"
-	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -24,6 +23,9 @@ type Worker struct {
 	WarmUp func(context.Context, *fsm.Work) (any, error)
 	// ReportsReady means that a shard counts as running only once its handler has called Shard.Ready.
 	ReportsReady bool
+	// OnBarrier is the group's action, and ArrivalValue returns the value with which polls arrive. Either may be nil.
+	OnBarrier    func(context.Context, *Shard, *Action) error
+	ArrivalValue func(context.Context, *Shard) (string, error)
 	// ForbidDDL is for package shardsql.
 	ForbidDDL bool
 	// Store is nil unless the worker asks for failsafe mode.
@@ -48,6 +50,7 @@ type Worker struct {
 	fruitless fruitlessRuns
 	refuted   atomic.Pointer[lapse] // see InFailsafe
 	transacts atomic.Bool
+	advances  atomic.Bool
 }
 
 // NoteTransactions records that the worker's handlers use fenced transactions.
@@ -62,22 +65,5 @@ func (w *Worker) Watchers() *session.Watchers {
 	return watchers
 }
 
-// Workload returns the workload of an incarnation. ctx ends when the worker shuts down, and is the parent of its handlers' contexts.
-func (w *Worker) Workload(ctx context.Context, inc *noderuntime.Incarnation) noderuntime.Workload {
-	if w.WarmUp != nil {
-		return &warmingWorkload{worker: w, parent: ctx, inc: inc, ahead: map[fsm.DispatcherID]*warmUp{}}
-	}
-	return workload(func(p *noderuntime.Placement) noderuntime.Runner { return newRunner(ctx, w, inc, p) })
-}
-
-type workload func(*noderuntime.Placement) noderuntime.Runner
-
-// NewRunner implements noderuntime.Workload.
-func (w workload) NewRunner(p *noderuntime.Placement) noderuntime.Runner { return w(p) }
-
-// Resource identifies a shard by name and not by id, so that a hung handler also excludes a shard that was removed and added again.
-func (workload) Resource(work *fsm.Work) noderuntime.Resource { return shardName(work.Shard) }
-
-type shardName string
-
-func (n shardName) String() string { return fmt.Sprintf("shard %q", string(n)) }
+// HasPositions reports whether any handler has reported a number for the group's watermark.
+func (w *Worker) HasPositions() bool { return w.advances.Load() }

@@ -128,7 +128,7 @@ func (c *RunCmd) config() (config shards.Config, err error) {
 	}
 	config = shards.Config{
 		Group: c.Group, Count: cmp.Or(c.Shards, 1), Name: c.Name, Address: c.Address, TLS: shards.TLSFiles(c.Files()),
-		Lease: c.Lease, StopGrace: c.StopGrace + killAllowance, MaxWrite: c.MaxWrite, Resizable: c.Resizable,
+		Lease: c.Lease, StopGrace: c.StopGrace + killAllowance, MaxWrite: c.MaxWrite, Resizable: c.Resizable, NoBarriers: true,
 	}
 	if c.MaxWrite > c.Lease/2 {
 		return config, call.Usage("--max-write %v is invalid", c.MaxWrite).Next("use at most half of --lease, which is %v", c.Lease)

@@ -8,20 +8,29 @@ from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
 from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Mapping, Optional as _Optional, Union as _Union
 
+BARRIER_ACTION_ARRIVE: BarrierAction
+BARRIER_ACTION_CANCEL: BarrierAction
+BARRIER_ACTION_FIND: BarrierAction
+BARRIER_ACTION_HOLD: BarrierAction
 BARRIER_ACTION_PASS: BarrierAction
 BARRIER_ACTION_UNSPECIFIED: BarrierAction
 BARRIER_ACTION_WRITE: BarrierAction
+BARRIER_SAID_FOUND: BarrierSaid
 BARRIER_SAID_NOT_BEGUN: BarrierSaid
 BARRIER_SAID_PASSED: BarrierSaid
 BARRIER_SAID_UNKNOWN: BarrierSaid
 BARRIER_SAID_UNSPECIFIED: BarrierSaid
 BARRIER_SAID_WAITING: BarrierSaid
 BARRIER_SAID_WRITTEN: BarrierSaid
+BARRIER_SUPPORT_ACTS: BarrierSupport
+BARRIER_SUPPORT_ARRIVES: BarrierSupport
+BARRIER_SUPPORT_UNSPECIFIED: BarrierSupport
 DESCRIPTOR: _descriptor.FileDescriptor
 ORDER_KIND_START: OrderKind
 ORDER_KIND_STOP: OrderKind
 ORDER_KIND_UNSPECIFIED: OrderKind
 ORDER_KIND_WARM_UP: OrderKind
+REPORT_ANSWER_CANCELED: ReportAnswer
 REPORT_ANSWER_COUNTED: ReportAnswer
 REPORT_ANSWER_EARLIER_EVENT_OPEN: ReportAnswer
 REPORT_ANSWER_FORGET: ReportAnswer
@@ -92,11 +101,13 @@ class BarrierKey(_message.Message):
     def __init__(self, changefeed_id: _Optional[int] = ..., run: _Optional[int] = ..., at: _Optional[_Union[_common_pb2.Position, _Mapping]] = ...) -> None: ...
 
 class BarrierOrder(_message.Message):
-    __slots__ = ["action", "all", "key", "moves", "pairs", "permission", "set_hash", "spared", "tables", "traced"]
+    __slots__ = ["action", "all", "arrivals", "key", "moves", "name", "pairs", "permission", "set_hash", "spared", "tables", "traced"]
     ACTION_FIELD_NUMBER: _ClassVar[int]
     ALL_FIELD_NUMBER: _ClassVar[int]
+    ARRIVALS_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     MOVES_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
     PAIRS_FIELD_NUMBER: _ClassVar[int]
     PERMISSION_FIELD_NUMBER: _ClassVar[int]
     SET_HASH_FIELD_NUMBER: _ClassVar[int]
@@ -105,38 +116,44 @@ class BarrierOrder(_message.Message):
     TRACED_FIELD_NUMBER: _ClassVar[int]
     action: BarrierAction
     all: bool
+    arrivals: _containers.RepeatedCompositeFieldContainer[_barriers_pb2.Arrival]
     key: BarrierKey
     moves: _containers.RepeatedCompositeFieldContainer[TableMove]
+    name: str
     pairs: _containers.RepeatedCompositeFieldContainer[Pair]
     permission: int
     set_hash: int
     spared: _containers.RepeatedCompositeFieldContainer[_tables_pb2.TableRef]
     tables: _containers.RepeatedCompositeFieldContainer[_tables_pb2.TableRef]
     traced: bool
-    def __init__(self, key: _Optional[_Union[BarrierKey, _Mapping]] = ..., action: _Optional[_Union[BarrierAction, str]] = ..., permission: _Optional[int] = ..., pairs: _Optional[_Iterable[_Union[Pair, _Mapping]]] = ..., all: bool = ..., set_hash: _Optional[int] = ..., tables: _Optional[_Iterable[_Union[_tables_pb2.TableRef, _Mapping]]] = ..., spared: _Optional[_Iterable[_Union[_tables_pb2.TableRef, _Mapping]]] = ..., traced: bool = ..., moves: _Optional[_Iterable[_Union[TableMove, _Mapping]]] = ...) -> None: ...
+    def __init__(self, key: _Optional[_Union[BarrierKey, _Mapping]] = ..., action: _Optional[_Union[BarrierAction, str]] = ..., permission: _Optional[int] = ..., pairs: _Optional[_Iterable[_Union[Pair, _Mapping]]] = ..., all: bool = ..., set_hash: _Optional[int] = ..., tables: _Optional[_Iterable[_Union[_tables_pb2.TableRef, _Mapping]]] = ..., spared: _Optional[_Iterable[_Union[_tables_pb2.TableRef, _Mapping]]] = ..., traced: bool = ..., moves: _Optional[_Iterable[_Union[TableMove, _Mapping]]] = ..., name: _Optional[str] = ..., arrivals: _Optional[_Iterable[_Union[_barriers_pb2.Arrival, _Mapping]]] = ...) -> None: ...
 
 class BarrierReport(_message.Message):
-    __slots__ = ["all", "earlier", "key", "pairs", "permission", "set_hash", "spec", "traces", "what"]
+    __slots__ = ["all", "earlier", "key", "name", "pairs", "permission", "set_hash", "spec", "traces", "values", "what"]
     ALL_FIELD_NUMBER: _ClassVar[int]
     EARLIER_FIELD_NUMBER: _ClassVar[int]
     EXCEPT_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
     PAIRS_FIELD_NUMBER: _ClassVar[int]
     PERMISSION_FIELD_NUMBER: _ClassVar[int]
     SET_HASH_FIELD_NUMBER: _ClassVar[int]
     SPEC_FIELD_NUMBER: _ClassVar[int]
     TRACES_FIELD_NUMBER: _ClassVar[int]
+    VALUES_FIELD_NUMBER: _ClassVar[int]
     WHAT_FIELD_NUMBER: _ClassVar[int]
     all: bool
     earlier: _common_pb2.Position
     key: BarrierKey
+    name: str
     pairs: _containers.RepeatedCompositeFieldContainer[Pair]
     permission: int
     set_hash: int
     spec: _barriers_pb2.BarrierSpec
     traces: _containers.RepeatedCompositeFieldContainer[TableTrace]
+    values: _containers.RepeatedScalarFieldContainer[str]
     what: BarrierSaid
-    def __init__(self, key: _Optional[_Union[BarrierKey, _Mapping]] = ..., what: _Optional[_Union[BarrierSaid, str]] = ..., pairs: _Optional[_Iterable[_Union[Pair, _Mapping]]] = ..., all: bool = ..., set_hash: _Optional[int] = ..., permission: _Optional[int] = ..., earlier: _Optional[_Union[_common_pb2.Position, _Mapping]] = ..., spec: _Optional[_Union[_barriers_pb2.BarrierSpec, _Mapping]] = ..., traces: _Optional[_Iterable[_Union[TableTrace, _Mapping]]] = ..., **kwargs) -> None: ...
+    def __init__(self, key: _Optional[_Union[BarrierKey, _Mapping]] = ..., what: _Optional[_Union[BarrierSaid, str]] = ..., pairs: _Optional[_Iterable[_Union[Pair, _Mapping]]] = ..., all: bool = ..., set_hash: _Optional[int] = ..., permission: _Optional[int] = ..., earlier: _Optional[_Union[_common_pb2.Position, _Mapping]] = ..., spec: _Optional[_Union[_barriers_pb2.BarrierSpec, _Mapping]] = ..., traces: _Optional[_Iterable[_Union[TableTrace, _Mapping]]] = ..., name: _Optional[str] = ..., values: _Optional[_Iterable[str]] = ..., **kwargs) -> None: ...
 
 class BarrierReports(_message.Message):
     __slots__ = ["reports", "seq"]
@@ -157,14 +174,16 @@ class Close(_message.Message):
     def __init__(self, reason: _Optional[str] = ..., text: _Optional[str] = ..., leader: _Optional[str] = ...) -> None: ...
 
 class Crew(_message.Message):
-    __slots__ = ["changefeed_id", "minimum", "set_hash"]
+    __slots__ = ["changefeed_id", "minimum", "set_hash", "slowest"]
     CHANGEFEED_ID_FIELD_NUMBER: _ClassVar[int]
     MINIMUM_FIELD_NUMBER: _ClassVar[int]
     SET_HASH_FIELD_NUMBER: _ClassVar[int]
+    SLOWEST_FIELD_NUMBER: _ClassVar[int]
     changefeed_id: int
     minimum: _common_pb2.Position
     set_hash: int
-    def __init__(self, changefeed_id: _Optional[int] = ..., set_hash: _Optional[int] = ..., minimum: _Optional[_Union[_common_pb2.Position, _Mapping]] = ...) -> None: ...
+    slowest: int
+    def __init__(self, changefeed_id: _Optional[int] = ..., set_hash: _Optional[int] = ..., minimum: _Optional[_Union[_common_pb2.Position, _Mapping]] = ..., slowest: _Optional[int] = ...) -> None: ...
 
 class GoodbyeRequest(_message.Message):
     __slots__ = ["header", "incarnation", "node", "stopped"]
@@ -309,7 +328,7 @@ class PlacementReport(_message.Message):
     def __init__(self, placement: _Optional[_Union[PlacementPosition, _Mapping]] = ..., what: _Optional[_Union[ReportKind, str]] = ..., reason: _Optional[str] = ..., detail: _Optional[str] = ..., fatal: bool = ..., parts: _Optional[_Union[_common_pb2.ErrorParts, _Mapping]] = ..., newer_token: _Optional[int] = ..., notes: _Optional[str] = ...) -> None: ...
 
 class RegisterRequest(_message.Message):
-    __slots__ = ["address", "boot_id", "clock_class", "cluster", "failsafe_ms", "gone", "group", "header", "highest_generation", "labels", "lease_ms", "lock_device", "lock_inode", "node", "protocol", "receipts", "resizable", "warm_up_ms", "weight"]
+    __slots__ = ["address", "barriers", "boot_id", "clock_class", "cluster", "failsafe_ms", "gone", "group", "header", "highest_generation", "labels", "lease_ms", "lock_device", "lock_inode", "node", "protocol", "receipts", "resizable", "warm_up_ms", "weight"]
     class LabelsEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -318,6 +337,7 @@ class RegisterRequest(_message.Message):
         value: str
         def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
     ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    BARRIERS_FIELD_NUMBER: _ClassVar[int]
     BOOT_ID_FIELD_NUMBER: _ClassVar[int]
     CLOCK_CLASS_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
@@ -337,6 +357,7 @@ class RegisterRequest(_message.Message):
     WARM_UP_MS_FIELD_NUMBER: _ClassVar[int]
     WEIGHT_FIELD_NUMBER: _ClassVar[int]
     address: str
+    barriers: BarrierSupport
     boot_id: str
     clock_class: int
     cluster: str
@@ -355,10 +376,11 @@ class RegisterRequest(_message.Message):
     resizable: bool
     warm_up_ms: int
     weight: int
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., cluster: _Optional[str] = ..., node: _Optional[str] = ..., address: _Optional[str] = ..., lease_ms: _Optional[int] = ..., clock_class: _Optional[int] = ..., protocol: _Optional[int] = ..., boot_id: _Optional[str] = ..., lock_device: _Optional[int] = ..., lock_inode: _Optional[int] = ..., highest_generation: _Optional[int] = ..., gone: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., weight: _Optional[int] = ..., group: _Optional[str] = ..., warm_up_ms: _Optional[int] = ..., resizable: bool = ..., receipts: bool = ..., failsafe_ms: _Optional[int] = ...) -> None: ...
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., cluster: _Optional[str] = ..., node: _Optional[str] = ..., address: _Optional[str] = ..., lease_ms: _Optional[int] = ..., clock_class: _Optional[int] = ..., protocol: _Optional[int] = ..., boot_id: _Optional[str] = ..., lock_device: _Optional[int] = ..., lock_inode: _Optional[int] = ..., highest_generation: _Optional[int] = ..., gone: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., weight: _Optional[int] = ..., group: _Optional[str] = ..., warm_up_ms: _Optional[int] = ..., resizable: bool = ..., receipts: bool = ..., failsafe_ms: _Optional[int] = ..., barriers: _Optional[_Union[BarrierSupport, str]] = ...) -> None: ...
 
 class RegisterResponse(_message.Message):
-    __slots__ = ["cluster", "failsafe_ms", "group", "header", "heartbeat_ms", "incarnation", "lease_ms", "tick_ms"]
+    __slots__ = ["barriers", "cluster", "failsafe_ms", "group", "header", "heartbeat_ms", "incarnation", "lease_ms", "tick_ms"]
+    BARRIERS_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
     FAILSAFE_MS_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
@@ -367,6 +389,7 @@ class RegisterResponse(_message.Message):
     INCARNATION_FIELD_NUMBER: _ClassVar[int]
     LEASE_MS_FIELD_NUMBER: _ClassVar[int]
     TICK_MS_FIELD_NUMBER: _ClassVar[int]
+    barriers: bool
     cluster: str
     failsafe_ms: int
     group: str
@@ -375,7 +398,7 @@ class RegisterResponse(_message.Message):
     incarnation: int
     lease_ms: int
     tick_ms: int
-    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., cluster: _Optional[str] = ..., incarnation: _Optional[int] = ..., lease_ms: _Optional[int] = ..., tick_ms: _Optional[int] = ..., heartbeat_ms: _Optional[int] = ..., group: _Optional[str] = ..., failsafe_ms: _Optional[int] = ...) -> None: ...
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., cluster: _Optional[str] = ..., incarnation: _Optional[int] = ..., lease_ms: _Optional[int] = ..., tick_ms: _Optional[int] = ..., heartbeat_ms: _Optional[int] = ..., group: _Optional[str] = ..., failsafe_ms: _Optional[int] = ..., barriers: bool = ...) -> None: ...
 
 class Release(_message.Message):
     __slots__ = ["changefeed", "run", "watermark"]
@@ -526,7 +549,8 @@ class Watchers(_message.Message):
     def __init__(self, transactions: bool = ..., progress_deadline_ms: _Optional[int] = ..., lag_limit_ms: _Optional[int] = ...) -> None: ...
 
 class Work(_message.Message):
-    __slots__ = ["changefeed", "changefeed_id", "cursors", "group", "notes", "origin", "predecessors", "run", "schema", "shard", "shard_count", "sink", "sink_fenced", "sink_max_write_ms", "source", "source_id", "span", "start", "sync_point_after", "sync_point_every", "table", "table_id", "trigger"]
+    __slots__ = ["barrier", "changefeed", "changefeed_id", "cursors", "group", "notes", "origin", "predecessors", "run", "schema", "shard", "shard_count", "sink", "sink_fenced", "sink_max_write_ms", "source", "source_id", "span", "start", "sync_point_after", "sync_point_every", "table", "table_id", "trigger"]
+    BARRIER_FIELD_NUMBER: _ClassVar[int]
     CHANGEFEED_FIELD_NUMBER: _ClassVar[int]
     CHANGEFEED_ID_FIELD_NUMBER: _ClassVar[int]
     CURSORS_FIELD_NUMBER: _ClassVar[int]
@@ -550,6 +574,7 @@ class Work(_message.Message):
     TABLE_FIELD_NUMBER: _ClassVar[int]
     TABLE_ID_FIELD_NUMBER: _ClassVar[int]
     TRIGGER_FIELD_NUMBER: _ClassVar[int]
+    barrier: BarrierOrder
     changefeed: str
     changefeed_id: int
     cursors: str
@@ -573,7 +598,10 @@ class Work(_message.Message):
     table: str
     table_id: int
     trigger: bool
-    def __init__(self, changefeed: _Optional[str] = ..., run: _Optional[int] = ..., source: _Optional[str] = ..., sink: _Optional[str] = ..., sink_fenced: bool = ..., sink_max_write_ms: _Optional[int] = ..., schema: _Optional[str] = ..., table: _Optional[str] = ..., table_id: _Optional[int] = ..., span: _Optional[_Union[_common_pb2.Span, _Mapping]] = ..., start: _Optional[_Union[_common_pb2.Position, _Mapping]] = ..., changefeed_id: _Optional[int] = ..., trigger: bool = ..., sync_point_every: _Optional[int] = ..., sync_point_after: _Optional[_Union[_common_pb2.Position, _Mapping]] = ..., origin: _Optional[_Union[_common_pb2.Position, _Mapping]] = ..., group: _Optional[str] = ..., shard: _Optional[str] = ..., shard_count: _Optional[int] = ..., source_id: _Optional[int] = ..., predecessors: _Optional[str] = ..., cursors: _Optional[str] = ..., notes: _Optional[str] = ...) -> None: ...
+    def __init__(self, changefeed: _Optional[str] = ..., run: _Optional[int] = ..., source: _Optional[str] = ..., sink: _Optional[str] = ..., sink_fenced: bool = ..., sink_max_write_ms: _Optional[int] = ..., schema: _Optional[str] = ..., table: _Optional[str] = ..., table_id: _Optional[int] = ..., span: _Optional[_Union[_common_pb2.Span, _Mapping]] = ..., start: _Optional[_Union[_common_pb2.Position, _Mapping]] = ..., changefeed_id: _Optional[int] = ..., trigger: bool = ..., sync_point_every: _Optional[int] = ..., sync_point_after: _Optional[_Union[_common_pb2.Position, _Mapping]] = ..., origin: _Optional[_Union[_common_pb2.Position, _Mapping]] = ..., group: _Optional[str] = ..., shard: _Optional[str] = ..., shard_count: _Optional[int] = ..., source_id: _Optional[int] = ..., predecessors: _Optional[str] = ..., cursors: _Optional[str] = ..., notes: _Optional[str] = ..., barrier: _Optional[_Union[BarrierOrder, _Mapping]] = ...) -> None: ...
+
+class BarrierSupport(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = []
 
 class ReportKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = []

@@ -1,0 +1,208 @@
+package fsm
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+	"unicode/utf8"
+
+	"github.com/weir-project/weir/fsm/internal/wire"
+)
+
+// This file has the exchange between a group's barrier (group_barrier.go) and its workers: the orders that announce it, and the
+// reports with which shards open it and arrive. answerPair has already checked that a report comes from the shard's current owner.
+
+// MaxArrivalValue is the limit of a shard's value, in bytes.
+const MaxArrivalValue = 256
+
+// Arrival is the value with which a shard has arrived at a barrier. It names the shard itself, because a split may replace that
+// while the value is still needed.
+type Arrival struct {
+	Key        BarrierKey
+	Dispatcher DispatcherID
+	Epoch      Epoch
+	Shard      string
+	// Count is the shard's own count, or zero for a named shard.
+	Count uint32
+	Value string
+}
+
+type arrivalKey struct {
+	barrier    BarrierKey
+	dispatcher DispatcherID
+}
+
+func (a Arrival) key() arrivalKey { return arrivalKey{a.Key, a.Dispatcher} }
+
+func compareArrivalKeys(x, y arrivalKey) int {
+	return cmp.Or(compareBarrierKeys(x.barrier, y.barrier), cmp.Compare(x.dispatcher, y.dispatcher))
+}
+
+func (a *Arrival) code(c *wire.Coder) {
+	a.Key.code(c)
+	wire.Uint(c, &a.Dispatcher)
+	wire.Uint(c, &a.Epoch)
+	wire.Str(c, &a.Shard)
+	wire.Uint32(c, &a.Count)
+	wire.Str(c, &a.Value)
+}
+
+// IsArrivalValue reports whether a shard can arrive with the text.
+func IsArrivalValue(value string) bool {
+	return len(value) <= MaxArrivalValue && utf8.ValidString(value)
+}
+
+// HasArrived reports whether the shard's current placement waits at a barrier of its group.
+func (d *Dispatcher) HasArrived(key BarrierKey) bool { return d.Waits && d.Position == key.Before() }
+
+// Arrivals yields the values of a barrier that has begun or completed, oldest shard first. It yields nothing for any other barrier,
+// or once [KeptArrivals] later ones have ended. Barrier.Arrived tells these cases apart.
+func (d *data) Arrivals(b Barrier) iter.Seq[Arrival] {
+	return func(yield func(Arrival) bool) {
+		if b.Arrived > 0 {
+			d.storedArrivals(b.Key)(yield)
+		}
+	}
+}
+
+// storedArrivals includes the values of former owners, until finalizeArrivals.
+func (d *data) storedArrivals(key BarrierKey) iter.Seq[Arrival] {
+	return func(yield func(Arrival) bool) {
+		d.arrivals.from(arrivalKey{barrier: key})(func(a Arrival) bool { return a.Key == key && yield(a) })
+	}
+}
+
+func (s *State) dropArrivals(key BarrierKey) {
+	for _, a := range slices.Collect(s.storedArrivals(key)) {
+		s.arrivals.drop(&s.hash, a.key())
+	}
+}
+
+// finalizeArrivals is called when all shards have arrived. Each has replaced the value of its former owner, so only the values of
+// shards that no longer exist remain to be deleted. It returns the number of the others.
+func (s *State) finalizeArrivals(key BarrierKey) (count uint32) {
+	for _, a := range slices.Collect(s.storedArrivals(key)) {
+		if _, exists := s.Dispatcher(a.Dispatcher); exists {
+			count++
+		} else {
+			s.arrivals.drop(&s.hash, a.key())
+		}
+	}
+	return count
+}
+
+// answerShard answers the report of a shard's current placement.
+func (d *data) answerShard(group *Changefeed, row Dispatcher, r *checkedReport, value string) Reason {
+	switch {
+	case !d.hasGroupBarriers():
+		return BarrierForget
+	case r.What == BarrierReportFound:
+		return d.answerFound(group, r)
+	}
+	b, known := d.GroupBarrier(r.Key)
+	switch {
+	case !known || r.Key.Changefeed != group.ID:
+		return BarrierForget
+	case b.Status == BarrierEnded:
+		return b.finalAnswer()
+	case r.What == BarrierReportWritten:
+		return d.answerHolder(row, r.BarrierReport)
+	case r.What != BarrierReportWaiting || !IsArrivalValue(value):
+		return Malformed
+	case row.Phase == Starting:
+		return BarrierRetry
+	case row.Phase != Running || row.HasArrived(b.Key):
+		return ReportInert
+	default:
+		return ReportCounted
+	}
+}
+
+func (b *Barrier) finalAnswer() Reason {
+	if b.Result == BarrierWritten {
+		return BarrierPass
+	}
+	return BarrierCanceled
+}
+
+// answerFound answers a shard that has found a barrier in its stream. A shard cannot continue past such a barrier, so it may open it
+// again after a cancellation. It must not do that to a client's, at which it has merely been late.
+func (d *data) answerFound(group *Changefeed, r *checkedReport) Reason {
+	if len(r.Pairs) != 1 || CheckBarrierName(r.Name) != nil {
+		return Malformed
+	}
+	b, known := d.GroupBarrierNamed(group, r.Name)
+	switch {
+	case known && b.Status != BarrierEnded:
+		return ReportInert
+	case known && (b.Result == BarrierWritten || b.Requested()):
+		return b.finalAnswer()
+	case group.Status != ChangefeedRunning || !d.BarrierObstacle(group).OK():
+		return EarlierEventOpen
+	default:
+		return ReportCounted
+	}
+}
+
+// recordShardReport records a report that answerShard has counted.
+func (s *State) recordShardReport(group Changefeed, row Dispatcher, r *BarrierReport, value string, x entryContext) {
+	if r.What == BarrierReportFound {
+		s.openGroupBarrier(group, Barrier{Name: r.Name, OpenedBy: row.ID}, 0, x)
+		return
+	}
+	b, _ := s.Barrier(r.Key)
+	if r.What == BarrierReportWritten {
+		s.completeGroupBarrier(b, x)
+		return
+	}
+	if !b.Begun() { // a held placement has done no work, so the value of its predecessor stands
+		t, _ := s.Table(row.Table)
+		s.arrivals.put(&s.hash, Arrival{
+			Key: b.Key, Dispatcher: row.ID, Epoch: row.Epoch, Shard: t.Name, Count: group.KeysOf(&t).Count, Value: value,
+		})
+	}
+	row.Position, row.Waits = b.Key.Before(), true
+	s.setDispatcher(row)
+}
+
+// BarrierNotice tells a shard that starts of its group's open barrier. It is zero if there is none.
+type BarrierNotice struct {
+	Key  BarrierKey
+	Name string
+	// Action is ActionArrive, ActionFind or ActionHold.
+	Action BarrierAction
+}
+
+func (d *data) noticeOf(group ChangefeedID) BarrierNotice {
+	b, open := d.OpenGroupBarrier(group)
+	switch {
+	case !open:
+		return BarrierNotice{}
+	case b.Begun():
+		return BarrierNotice{b.Key, b.Name, ActionHold}
+	case b.Requested():
+		return BarrierNotice{b.Key, b.Name, ActionArrive}
+	default:
+		return BarrierNotice{b.Key, b.Name, ActionFind}
+	}
+}
+
+// groupBarrierOrder returns the state of the newest barrier of a worker's group, as one order. Its Action is zero if there is nothing to
+// say. The leader adds the arrivals to a write order when it sends that.
+func (d *data) groupBarrierOrder(n *Node) BarrierOrder {
+	group, _ := d.Group(n.Group)
+	b, known := d.GroupBarrier(group.BarrierKey(group.Chain.TS))
+	o := BarrierOrder{Key: b.Key, Name: b.Name}
+	switch {
+	case !known || n.Barriers == 0:
+	case b.Result == BarrierWritten:
+		o.Action = ActionPass
+	case b.Result == BarrierVoid:
+		o.Action = ActionCancel
+	case b.Status == BarrierInWriting && b.WriterIncarnation == n.Incarnation:
+		o.Action, o.Permission, o.Pairs = ActionWrite, b.Permission, []Pair{{b.Writer, b.WriterEpoch}}
+	case !b.Begun():
+		o.Action = d.noticeOf(group.ID).Action
+	}
+	return o
+}

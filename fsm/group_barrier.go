@@ -1,0 +1,382 @@
+package fsm
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"slices"
+)
+
+// Some steps need every shard of a group at a clean point, such as publishing a checkpoint. A group therefore has the barriers of
+// barrier.go, with the same owner check, write permission and orders. The "write" is the application's action. Shards share no log,
+// so four things differ:
+//
+//   - A barrier has a name, and the group numbers its barriers. That number is the ts of the key. A client opens one, or a shard
+//     that finds it in its own stream (group_arrivals.go). Only one is open at a time.
+//   - An arrival belongs to a placement, and ends with it: the successor may continue at another point of its stream.
+//   - The first permission makes the arrivals final, because the action may commit at any time from then on. The barrier has then
+//     begun. A placement that starts afterwards is held: it may run the action, but does no work until the barrier has ended.
+//   - Nothing is passed. The barrier ends with its action, and its record tells the workers the result.
+//
+// The invariant is that from the first permission until the end, every placement of the group has arrived or is held, so the action
+// sees the stores as the arrivals describe them.
+//
+//	collecting --all arrived, no action--------------------------------> written
+//	     |     --all arrived--> writing --the action has returned------> written
+//	     |                       |   ^
+//	     |          holder ended v   | another owner
+//	     |                     collecting, begun --forced cancellation--> void
+//	     +---deadline, cancellation, pause, park, older worker----------> void
+
+const (
+	// MaxBarrierShards bounds the arrivals of one barrier, which one order and one response carry.
+	MaxBarrierShards = 10_000
+	// MaxBarrierTimeoutMS is the longest deadline that a client can choose.
+	MaxBarrierTimeoutMS = 24 * 3_600_000
+	// KeptGroupBarriers is the number of a group's barriers whose names and results are remembered. The newest KeptArrivals of them
+	// also keep their arrivals.
+	KeptGroupBarriers = 256
+	KeptArrivals      = 4
+)
+
+// BarrierSupport says what a worker does at its group's barriers.
+type BarrierSupport uint8
+
+// The kinds of support. A worker with the zero value knows no barriers, and would work during an action.
+const (
+	BarriersArrive BarrierSupport = iota + 1 // its shards arrive
+	BarriersAct                              // it also has the group's action
+)
+
+// OfGroup reports whether the barrier is a group's.
+func (b *Barrier) OfGroup() bool { return b.Name != "" }
+
+// Requested reports whether a client has opened a group's barrier. Otherwise each shard has to find it in its own stream.
+func (b *Barrier) Requested() bool { return b.OpenedBy == 0 }
+
+// Begun reports whether the action of a group's barrier may have run.
+func (b *Barrier) Begun() bool { return b.Permission > 0 }
+
+// CheckBarrierName returns an error unless the text can be the name of a group's barrier.
+func CheckBarrierName(name string) error {
+	if CheckShardName(name) != nil {
+		return fmt.Errorf("%+.130q is not the name of a barrier: use 1 to 128 bytes of printable UTF-8, without a space at either end", name)
+	}
+	return nil
+}
+
+// BarrierKey returns the key of the group's barrier with that number.
+func (f *Changefeed) BarrierKey(number uint64) BarrierKey {
+	return BarrierKey{Changefeed: f.ID, Run: f.Run, At: Position{TS: number, Stage: StageDDL}}
+}
+
+// GroupBarrier returns a group's open barrier, or the record of an ended one.
+func (d *data) GroupBarrier(key BarrierKey) (Barrier, bool) {
+	b, found := d.Barrier(key)
+	if !found {
+		b, found = d.BarrierRecord(key)
+	}
+	return b, found && b.OfGroup()
+}
+
+// OpenGroupBarrier returns the barrier that a group has open.
+func (d *data) OpenGroupBarrier(group ChangefeedID) (Barrier, bool) {
+	for b := range d.Barriers(group) {
+		return b, b.OfGroup()
+	}
+	return Barrier{}, false
+}
+
+// GroupBarriers yields a group's open barrier and its retained records, newest first.
+func (d *data) GroupBarriers(group *Changefeed) iter.Seq[Barrier] {
+	return func(yield func(Barrier) bool) {
+		for number := group.Chain.TS; ; number-- {
+			if b, found := d.GroupBarrier(group.BarrierKey(number)); !found || !yield(b) {
+				return
+			}
+		}
+	}
+}
+
+// GroupBarrierNamed returns the newest barrier of that name. Only a canceled barrier can have a later namesake.
+func (d *data) GroupBarrierNamed(group *Changefeed, name string) (Barrier, bool) {
+	for b := range d.GroupBarriers(group) {
+		if b.Name == name {
+			return b, true
+		}
+	}
+	return Barrier{}, false
+}
+
+// RequestBarrier opens a barrier of a group, at which each shard arrives at its next clean point. If the group knows the name, the
+// command changes nothing, unless that barrier was canceled before its action began. [Facts.At] has the barrier's number as its ts.
+type RequestBarrier struct {
+	Group, Name string
+	// TimeoutMS is the time in which the action must begin. Zero selects Policy.BarrierDeadlineMS.
+	TimeoutMS uint64
+}
+
+func (m *RequestBarrier) apply(s *State, x entryContext) Verdict {
+	if err := CheckBarrierName(m.Name); err != nil {
+		return malformed(err.Error())
+	}
+	if m.TimeoutMS > MaxBarrierTimeoutMS {
+		return malformed("the deadline of a barrier is at most 24 hours")
+	}
+	group, v := s.groupNamed(m.Group)
+	if !v.OK() {
+		return v
+	}
+	b, known := s.GroupBarrierNamed(&group, m.Name)
+	if hadNoEffect := b.Result == BarrierVoid && !b.Begun(); known && !hadNoEffect {
+		return accepted(s.barrierFacts(b))
+	}
+	if v := s.BarrierObstacle(&group); !v.OK() {
+		return v
+	}
+	return accepted(s.barrierFacts(s.openGroupBarrier(group, Barrier{Name: m.Name}, m.TimeoutMS, x)))
+}
+
+// BarrierObstacle rejects a new barrier that could not complete. It would stop the other shards for nothing.
+func (d *data) BarrierObstacle(group *Changefeed) Verdict {
+	if b, open := d.OpenGroupBarrier(group.ID); open {
+		return rejected(BarrierOpen, d.barrierFacts(b))
+	}
+	if group.stopped() {
+		return rejected(GroupPaused, feedFacts(*group))
+	}
+	f := feedFacts(*group)
+	for n := range d.Workers(group.Name) {
+		if !n.ended() && n.Barriers == 0 {
+			f.Node = n.Name
+			return rejected(BarrierUnsupported, f)
+		}
+	}
+	shards := 0
+	for t, row := range d.Shards(group.ID) {
+		if t.IsParked() {
+			return rejected(ShardParked, shardFacts(*group, t, row))
+		}
+		if shards++; shards > MaxBarrierShards {
+			f.Detail = tooManyShards
+			return rejected(BarrierUnsupported, f)
+		}
+	}
+	if shards == 0 {
+		f.Detail = noShards
+		return rejected(BarrierUnsupported, f)
+	}
+	return accepted(Facts{})
+}
+
+const (
+	tooManyShards = "the group has more than 10,000 shards"
+	noShards      = "the group has no shards"
+)
+
+// openGroupBarrier takes the name and the finder from b.
+func (s *State) openGroupBarrier(group Changefeed, b Barrier, timeoutMS uint64, x entryContext) Barrier {
+	if timeoutMS == 0 {
+		timeoutMS = s.meta.Policy.BarrierDeadlineMS
+	}
+	b.Key, b.Spec, b.Status = group.BarrierKey(group.Chain.TS+1), BarrierSpec{Influence: InfluenceAll}, BarrierCollecting
+	b.OpenedAt, b.OpenedMS, b.DeadlineMS, b.By = x.index, s.meta.TimeMS, s.deadlineAfter(timeoutMS), x.by
+	group.Chain = b.Key.At
+	s.setChangefeed(group)
+	s.setBarrier(b)
+	return b
+}
+
+// CancelBarrier ends a group's barrier without its action, so that the shards continue.
+type CancelBarrier struct {
+	Group, Name string
+	// Force also cancels a barrier whose action has begun. The shard that runs the action is stopped first, because the others must
+	// not continue while the action can still read. The action may commit meanwhile.
+	Force bool
+}
+
+func (m *CancelBarrier) apply(s *State, x entryContext) Verdict {
+	group, v := s.groupNamed(m.Group)
+	if !v.OK() {
+		return v
+	}
+	b, known := s.GroupBarrierNamed(&group, m.Name)
+	switch {
+	case !known:
+		return rejected(UnknownBarrier, Facts{Changefeed: group.Name, ChangefeedID: group.ID, Limit: truncateUTF8(m.Name)})
+	case b.Result == BarrierWritten:
+		return rejected(BarrierCompleted, s.barrierFacts(b))
+	case b.Status == BarrierEnded:
+		return accepted(s.barrierFacts(b))
+	case b.Begun() && !m.Force:
+		return rejected(BarrierBegun, s.barrierFacts(b))
+	}
+	b.Canceling, b.Notes = true, "it was canceled"+prefixed(" by ", x.by)
+	s.setBarrier(b)
+	if row, _ := s.Dispatcher(b.Writer); b.heldBy(row) {
+		s.stopForPause(row, BarrierCanceled.String(), x)
+	}
+	return accepted(s.barrierFacts(b))
+}
+
+// interruptBarrier cancels a group's barrier that can no longer complete, unless its action has begun.
+func (s *State) interruptBarrier(group ChangefeedID, why string, x entryContext) {
+	if b, open := s.OpenGroupBarrier(group); open && !b.Begun() {
+		s.voidGroupBarrier(b, why, x)
+	}
+}
+
+// checkBarrierSupport keeps a worker that knows no barriers out of a group whose action has begun, since nothing would hold its shards.
+func (m *RegisterNode) checkBarrierSupport(s *State) Verdict {
+	if m.Barriers > BarriersAct || (m.Barriers != 0 && m.Group == "") {
+		return malformed("only a group's worker can declare that it supports barriers")
+	}
+	if m.Barriers != 0 {
+		return s.RequireLevel(Level8)
+	}
+	group, _ := s.Group(m.Group)
+	if b, open := s.OpenGroupBarrier(group.ID); open && b.Begun() {
+		return rejected(BarrierBegun, s.barrierFacts(b))
+	}
+	return accepted(Facts{})
+}
+
+// noteBarrierSupport is called for a node that has just registered.
+func (s *State) noteBarrierSupport(n *Node, x entryContext) {
+	if group, found := s.Group(n.Group); found && n.Barriers == 0 {
+		s.interruptBarrier(group.ID, "worker "+string(n.Name)+" has joined, and does not support barriers", x)
+	}
+}
+
+// voidGroupBarriers is for a restore. The lost cluster may have ended these barriers, after which the arrivals describe nothing.
+func (s *State) voidGroupBarriers(x entryContext) {
+	for _, b := range slices.Collect(s.barriers.all()) {
+		if b.OfGroup() {
+			s.voidGroupBarrier(b, "the cluster was restored to an earlier state", x)
+		}
+	}
+}
+
+// settleGroupBarrier takes the step that is due for a barrier whose permission nobody holds.
+func (s *State) settleGroupBarrier(b Barrier, sum tally, x entryContext) {
+	switch {
+	case b.Canceling:
+		s.voidGroupBarrier(b, b.Notes, x)
+	case sum.members == 0:
+		s.voidGroupBarrier(b, noShards, x)
+	case b.Begun():
+		s.grantAction(b, x)
+	case sum.members > MaxBarrierShards:
+		s.voidGroupBarrier(b, tooManyShards, x)
+	case b.DeadlineMS <= s.meta.TimeMS:
+		s.voidGroupBarrier(b, s.describeOverdue(b, sum), x)
+	case sum.behind == 0:
+		s.grantAction(b, x)
+	}
+}
+
+func (d *data) describeOverdue(b Barrier, sum tally) string {
+	for row := range d.BarrierMissing(b) {
+		t, _ := d.Table(row.Table)
+		return fmt.Sprintf("its deadline has passed, and %d of %d shards had not arrived, such as shard %s, which was %s",
+			sum.behind, sum.members, t.Name, row.Phase)
+	}
+	return "its deadline has passed, and no worker with the group's action had a shard"
+}
+
+// grantAction gives the permission to a shard whose worker has the action. While a release that adds an action is being deployed,
+// the other workers must not complete a barrier without it.
+func (s *State) grantAction(b Barrier, x entryContext) {
+	group, _ := s.ChangefeedByID(b.Key.Changefeed)
+	if group.Status != ChangefeedRunning {
+		return
+	}
+	row, found, hasAction := s.actorOf(&group, b.Key)
+	needsAction := hasAction || b.Begun()
+	if needsAction && !found {
+		return
+	}
+	if !b.Begun() {
+		b.Arrived = s.finalizeArrivals(b.Key)
+	}
+	if needsAction {
+		b.BegunAt, b.GrantedMS = cmp.Or(b.BegunAt, x.index), s.meta.TimeMS
+		s.issuePermission(b, row, x)
+		return
+	}
+	s.completeGroupBarrier(b, x)
+}
+
+// actorOf finds a placement that can run the action. It avoids one that is about to move.
+func (d *data) actorOf(group *Changefeed, key BarrierKey) (actor Dispatcher, found, hasAction bool) {
+	for n := range d.Workers(group.Name) {
+		if n.ended() || n.Barriers != BarriersAct {
+			continue
+		}
+		hasAction = true
+		for id := range d.waiting.of(uint64(n.Incarnation)) {
+			if row, _ := d.Dispatcher(DispatcherID(id)); row.canWrite(key) && row.Slot == 0 {
+				return row, true, true
+			}
+		}
+	}
+	return Dispatcher{}, false, hasAction
+}
+
+func (s *State) completeGroupBarrier(b Barrier, x entryContext) {
+	b.WrittenAt, b.Notes = x.index, ""
+	s.endGroupBarrier(b, BarrierWritten, x)
+}
+
+func (s *State) voidGroupBarrier(b Barrier, why string, x entryContext) {
+	b.Notes = why
+	if !b.Begun() {
+		s.dropArrivals(b.Key)
+	}
+	s.endGroupBarrier(b, BarrierVoid, x)
+}
+
+// endGroupBarrier keeps the record apart from those of changefeeds, so that a busy group cannot make another forget its names.
+func (s *State) endGroupBarrier(b Barrier, result BarrierResult, x entryContext) {
+	s.barriers.drop(&s.hash, b.Key)
+	s.unindexBarrier(b)
+	b.Status, b.Result, b.EndedAt, b.EndedMS, b.Canceling = BarrierEnded, result, x.index, s.meta.TimeMS, false
+	s.endedBarriers.put(&s.hash, b)
+	if old := b.Key; old.At.TS > KeptArrivals {
+		old.At.TS -= KeptArrivals
+		s.dropArrivals(old)
+	}
+	if old := b.Key; old.At.TS > KeptGroupBarriers {
+		old.At.TS -= KeptGroupBarriers
+		s.endedBarriers.drop(&s.hash, old)
+	}
+}
+
+// forgetGroupBarriers is called when a group's row is deleted.
+func (s *State) forgetGroupBarriers(group *Changefeed) {
+	for _, b := range slices.Collect(s.GroupBarriers(group)) {
+		if _, open := s.barriers.drop(&s.hash, b.Key); open {
+			s.unindexBarrier(b)
+		}
+		s.endedBarriers.drop(&s.hash, b.Key)
+		s.dropArrivals(b.Key)
+	}
+}
+
+// checkGroupBarrier verifies the rules at the top of this file for an open barrier.
+func (d *data) checkGroupBarrier(group *Changefeed, b Barrier) error {
+	if !b.OfGroup() || b.Key != group.BarrierKey(group.Chain.TS) {
+		return violated("only a group's newest barrier is open", "group %s has the barrier %s", group.Name, b.Key)
+	}
+	for n := range d.Workers(group.Name) {
+		if !n.ended() && n.Barriers == 0 {
+			return violated("the workers at a barrier support it", "worker %s is live during barrier %s", n.Name, b.Name)
+		}
+	}
+	for row := range d.BarrierMissing(b) {
+		if b.Begun() && row.Phase != Absent && row.PlacedAt < b.BegunAt {
+			return violated("no shard works during an action", "dispatcher %d has neither arrived at %s nor is it held", row.ID, b.Name)
+		}
+	}
+	return nil
+}

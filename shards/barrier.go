@@ -1,0 +1,77 @@
+package shards
+
+import (
+	"context"
+
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/shards/internal/worker"
+)
+
+// Barrier is a point at which all shards of a group have stopped; see Config.OnBarrier.
+type Barrier struct {
+	// Name is the one with which a client or a shard has opened the barrier.
+	Name string
+	// Arrivals has an element for each shard. It is the same in every attempt of the action, even if shards have moved or split since.
+	Arrivals []Arrival
+}
+
+// Arrival is the value with which a shard has arrived at a barrier.
+type Arrival struct {
+	// Shard and Count are the shard's name and count.
+	Shard string
+	Count int
+	Value string
+}
+
+// ErrBarrierCanceled matches the error of [Shard.Arrive] for a barrier that has ended without completing. The shard may write again. If
+// it has found the barrier in its stream, it must not continue past it.
+var ErrBarrierCanceled = worker.ErrBarrierCanceled
+
+// Barriers returns a channel that receives the name of a barrier that a client has requested. Call [Shard.Arrive] with it at the next
+// clean point. If the barrier is already open when the handler starts, the channel has its name from the start.
+//
+// The polls of package shardsql arrive by themselves, so a handler that uses those needs neither method.
+func (s *Shard) Barriers() <-chan string { return s.state().Barriers() }
+
+// Arrive reports that the shard has reached a barrier, and waits until all other shards have, and the group's action has succeeded. value
+// is for that action and for clients, such as the shard's offset. It has at most 256 bytes of UTF-8, and must not be a secret.
+//
+// If the barrier is not open, Arrive opens it, and each other shard has to find it in its own stream. Commit an offset beyond such a
+// barrier only after Arrive has returned nil, so that a successor finds it too. Arrive returns at once for a barrier that has completed.
+//
+// Arrive first waits for the shard's open transactions of package shardsql, and holds later ones back. The handler must stop any other
+// writes itself. If ctx ends during the wait, the shard gives up its ownership, because the action may be relying on its value.
+func (s *Shard) Arrive(ctx context.Context, name, value string) error {
+	return s.state().Arrive(ctx, name, value)
+}
+
+// Advance reports that the shard has reached a number, such as the time of its newest committed event. The group's watermark is the lowest
+// of these. A number that is not above the handler's earlier ones, or not above 0, has no effect.
+//
+// Each new handler holds the watermark until it has reported a higher number, so call Advance at the start too, and while there is no work.
+func (s *Shard) Advance(number int64) { s.state().Advance(number) }
+
+func (c Config) barrierSupport() fsm.BarrierSupport {
+	switch {
+	case c.NoBarriers:
+		return 0
+	case c.OnBarrier != nil:
+		return fsm.BarriersAct
+	default:
+		return fsm.BarriersArrive
+	}
+}
+
+// useBarriers passes the application's functions to the worker.
+func (c Config) useBarriers(w *worker.Worker) {
+	if c.ArrivalValue != nil {
+		w.ArrivalValue = func(ctx context.Context, s *worker.Shard) (string, error) { return c.ArrivalValue(ctx, (*Shard)(s)) }
+	}
+	w.OnBarrier = func(ctx context.Context, s *worker.Shard, action *worker.Action) error {
+		b := Barrier{Name: action.Name, Arrivals: make([]Arrival, len(action.Arrivals))}
+		for i, a := range action.Arrivals {
+			b.Arrivals[i] = Arrival{Shard: a.Shard, Count: int(a.Count), Value: a.Value}
+		}
+		return c.OnBarrier(ctx, (*Shard)(s), b)
+	}
+}

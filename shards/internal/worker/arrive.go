@@ -1,0 +1,350 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/advice"
+)
+
+// The action of a barrier relies on every shard having stopped at the point that its value describes. An arrival cannot be taken back,
+// because the action may begin as soon as it has been sent. The invariant is therefore that a shard which has arrived writes nothing
+// until it has learned that the barrier has ended:
+//
+//   - Arriving closes the shard's write gate, after its open transactions have ended. That also stops the handler's other goroutines.
+//   - A shard that stops waiting, as in a move, gives up its ownership at once, and so cannot flush anything.
+//   - A shard that starts after the action has begun is held before its handler is called.
+
+const (
+	reasonActionFailed   = "BARRIER_ACTION_FAILED"
+	reasonBarrierBlocked = "BARRIER_BLOCKED"
+	// reasonLeftBarrier is never reported. The shard was being stopped anyway.
+	reasonLeftBarrier = "SHARD_STOPPING"
+
+	// blockedAfter is how long a shard may be unable to open a barrier before that is a stall.
+	blockedAfter = 10 * time.Second
+	// maxActionDelay limits the time between the attempts of an action.
+	maxActionDelay = 5 * time.Second
+)
+
+// ErrBarrierCanceled is the result of a barrier that has ended without completing.
+var ErrBarrierCanceled = errors.New("BARRIER_CANCELED: the barrier was canceled")
+
+var errMixedArrivals = advice.Errorf("the handler reads Shard.Barriers, and also calls Poll or Consume, which arrive at barriers by themselves").
+	Next("pass the option shardsql.NoArrival to those, so that only the handler decides when the shard arrives")
+
+var errWriteInAction = advice.Errorf("BARRIER_ACTION_UNRECORDED: the action of a barrier can run more than once, and so could this transaction").
+	Next("write with shardsql.Once; to read, use the option ReadOnly, or no fenced transaction")
+
+// Action is one attempt of a barrier's action.
+type Action struct {
+	Name     string
+	Arrivals []fsm.Arrival
+	// Databases is for package shardsql, which notes those in which the attempt has recorded the barrier.
+	Databases sync.Map
+}
+
+type actionKey struct{}
+
+// ActionOf returns the action that ctx belongs to, or nil.
+func ActionOf(ctx context.Context) *Action {
+	action, _ := ctx.Value(actionKey{}).(*Action)
+	return action
+}
+
+// The parties that can decide when a shard arrives at a requested barrier.
+const (
+	arrivedByHandler = iota + 1
+	arrivedByPolls
+)
+
+// arrival is a shard's part in barriers.
+type arrival struct {
+	barriers *barriers
+	heldAt   *meeting
+	turn     chan struct{} // has a capacity of one, and is full during a call of Arrive
+	asked    chan string   // see Shard.Barriers
+	gate     writeGate
+	by       atomic.Int32
+	waiting  atomic.Bool
+}
+
+// Barriers returns the channel that has the name of a requested barrier while that waits for the shard.
+func (s *Shard) Barriers() <-chan string {
+	a := &s.arrival
+	if a.by.Load() == arrivedByHandler {
+		return a.asked
+	}
+	s.inc.Lock()
+	isFirst := a.by.CompareAndSwap(0, arrivedByHandler)
+	if isFirst {
+		s.offer(a.barriers.newest.Load())
+	}
+	s.inc.Unlock()
+	if a.by.Load() != arrivedByHandler {
+		_ = s.Lose(reasonFailed, errMixedArrivals.Error())
+	}
+	return a.asked
+}
+
+// offer brings the channel of Barriers up to date. The incarnation's lock must be held.
+func (s *Shard) offer(m *meeting) {
+	if s.arrival.by.Load() != arrivedByHandler {
+		return
+	}
+	select {
+	case <-s.arrival.asked:
+	default:
+	}
+	if m.asksAll() && m.waiters[s.placement.Pair] == nil {
+		s.arrival.asked <- m.Name
+	}
+}
+
+// ArriveByPolls declares that the shard's polls arrive at requested barriers.
+func (s *Shard) ArriveByPolls() error {
+	if s.arrival.by.CompareAndSwap(0, arrivedByPolls); s.arrival.by.Load() != arrivedByPolls {
+		return errMixedArrivals
+	}
+	return nil
+}
+
+// Asked reports whether a requested barrier is open. If not, changed is closed when that may have changed.
+func (s *Shard) Asked() (asked bool, changed <-chan struct{}) {
+	m := s.arrival.barriers.newest.Load()
+	return m.asksAll(), m.superseded
+}
+
+// ArriveIfAsked arrives at the open requested barrier, if there is one, and returns when that has ended in any way. It waits with the
+// handler's context, so that a poll with a shorter one does not cost the ownership.
+func (s *Shard) ArriveIfAsked() error {
+	return s.inTurn(s.handler, func() error {
+		m := s.arrival.barriers.newest.Load()
+		if !m.asksAll() {
+			return nil
+		}
+		return ignoreCancellation(s.meet(s.handler, m, s.worker.ArrivalValue))
+	})
+}
+
+// Arrive implements shards.Shard.Arrive.
+func (s *Shard) Arrive(ctx context.Context, name, value string) error {
+	switch err := fsm.CheckBarrierName(name); {
+	case err != nil:
+		return err
+	case ActionOf(ctx) != nil:
+		return errors.New("the action of a barrier cannot arrive at a barrier")
+	case !s.inc.Barriers:
+		return advice.Errorf("BARRIER_UNSUPPORTED: this worker takes no part in barriers").
+			Next("services have none; otherwise upgrade the servers, run weir cluster upgrade, and restart the worker")
+	}
+	if err := checkValue(value); err != nil {
+		return err
+	}
+	return s.inTurn(ctx, func() error {
+		return s.arriveAt(ctx, name, func(context.Context, *Shard) (string, error) { return value, nil })
+	})
+}
+
+func checkValue(value string) error {
+	if fsm.IsArrivalValue(value) {
+		return nil
+	}
+	return advice.Errorf("a shard cannot arrive with this value of %d bytes", len(value)).
+		Next("use at most %d bytes of UTF-8, such as an offset or the name of a file that has the rest", fsm.MaxArrivalValue)
+}
+
+func ignoreCancellation(err error) error {
+	if errors.Is(err, ErrBarrierCanceled) {
+		return nil
+	}
+	return err
+}
+
+func (s *Shard) inTurn(ctx context.Context, arrive func() error) error {
+	select {
+	case s.arrival.turn <- struct{}{}:
+		defer func() { <-s.arrival.turn }()
+		return arrive()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+type valueFunc = func(context.Context, *Shard) (string, error)
+
+// arriveAt opens the barrier unless it is open. A requested barrier of another name may be in the way, and would wait for this shard for
+// ever. The shard is at a clean point, so it arrives there first.
+func (s *Shard) arriveAt(ctx context.Context, name string, value valueFunc) error {
+	for {
+		switch m := s.arrival.barriers.newest.Load(); {
+		case m.isOpen() && m.Name == name:
+			return s.meet(ctx, m, value)
+		case m.asksAll():
+			if err := ignoreCancellation(s.meet(ctx, m, value)); err != nil {
+				return err
+			}
+		default:
+			if ended, err := s.seek(ctx, name, m); ended || err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// seek asks the leader to open a barrier. It returns when there is a later barrier than known, or the named one turns out to have ended.
+func (s *Shard) seek(ctx context.Context, name string, known *meeting) (ended bool, err error) {
+	found, stop := s.arrival.barriers.seek(name, s.placement.Pair)
+	defer stop()
+	defer s.beginWait()()
+	defer s.ClearStall(found)
+	since, blocked := s.worker.Node.Elapsed(), s.worker.Timers.NewTimer(blockedAfter)
+	defer blocked.Stop()
+	for {
+		select {
+		case <-known.superseded:
+			return false, nil
+		case <-found.answered:
+			return true, resultOf(name, found.canceled)
+		case <-blocked.C():
+			s.SetStall(found, reasonBarrierBlocked, fmt.Sprintf("the shard has found barrier %q and cannot open it: another barrier is open, "+
+				"a shard is parked, or a worker does not support barriers", name), since)
+		case <-ctx.Done():
+			return false, ctx.Err()
+		case <-s.owned.Done():
+			return false, s.Check()
+		}
+	}
+}
+
+func resultOf(name string, canceled bool) error {
+	if canceled {
+		return fmt.Errorf("%w; its name is %q, and weir group barriers says why", ErrBarrierCanceled, name)
+	}
+	return nil
+}
+
+// beginWait suspends the progress deadline, since the shard waits for others.
+func (s *Shard) beginWait() (end func()) {
+	s.arrival.waiting.Store(true)
+	return func() {
+		s.progress.last.Store(int64(s.worker.Node.Elapsed()))
+		s.arrival.waiting.Store(false)
+	}
+}
+
+// meet arrives at a barrier, and waits for its end.
+func (s *Shard) meet(ctx context.Context, m *meeting, valueOf valueFunc) error {
+	gate := &s.arrival.gate
+	value, err := s.comeToRest(ctx, m, valueOf)
+	if err != nil {
+		gate.open()
+		return err
+	}
+	defer s.beginWait()()
+	w := s.arrival.barriers.addWaiter(m, s, value)
+	select {
+	case <-s.arrival.asked:
+	default:
+	}
+	for {
+		select {
+		case <-m.ended:
+			gate.open()
+			return resultOf(m.Name, m.canceled)
+		case order := <-w.orders:
+			s.act(m, order)
+		case <-ctx.Done():
+			s.leaveBarrier(m)
+			return ctx.Err()
+		case <-s.owned.Done():
+			return s.Check()
+		}
+	}
+}
+
+// comeToRest closes the write gate, and returns the shard's value.
+func (s *Shard) comeToRest(ctx context.Context, m *meeting, valueOf valueFunc) (value string, err error) {
+	select {
+	case <-s.arrival.gate.close():
+	case <-m.ended: // a transaction may be waiting for a shard that the barrier has stopped
+		return "", resultOf(m.Name, m.canceled)
+	case <-ctx.Done():
+		return "", ctx.Err()
+	}
+	if s.arrival.gate.unsettled.Load() {
+		return "", s.Lose(reasonFailed, "the shard cannot arrive at a barrier, because one of its transactions may still commit")
+	}
+	if valueOf != nil {
+		value, err = valueOf(context.WithValue(ctx, actionKey{}, &Action{}), s)
+	}
+	return value, errors.Join(err, checkValue(value), ctx.Err())
+}
+
+func (s *Shard) leaveBarrier(m *meeting) {
+	if s.handler.Err() != nil {
+		_ = s.Lose(reasonLeftBarrier, "the shard was stopped at a barrier, so it must write nothing more")
+		return
+	}
+	_ = s.Lose(reasonFailed, fmt.Sprintf("the handler has stopped waiting at barrier %q, and could have written during its action", m.Name))
+}
+
+// act repeats the action until it succeeds, or the shard is stopped. Another shard would run the same code, so passing it on would
+// not help, and the stall says what is wrong.
+func (s *Shard) act(m *meeting, order *fsm.BarrierOrder) {
+	defer s.ClearStall(m)
+	since := s.worker.Node.Elapsed()
+	for delay := 100 * time.Millisecond; s.Check() == nil; delay = min(2*delay, maxActionDelay) {
+		err := s.callAction(&Action{Name: m.Name, Arrivals: order.Arrivals})
+		if err == nil {
+			s.arrival.barriers.reportWritten(m, order)
+			s.awaitEnd(m)
+			return
+		}
+		if s.handler.Err() != nil {
+			return
+		}
+		s.Log().Warn("the action of a barrier has failed; all shards wait until it succeeds", "barrier", m.Name, "error", err)
+		s.SetStall(m, reasonActionFailed, fmt.Sprintf("the action of barrier %q fails: %v", m.Name, err), since)
+		if clock.Sleep(s.handler, s.worker.Timers, delay) != nil {
+			return
+		}
+	}
+}
+
+// awaitEnd gives the report of an action a moment to precede the final report of a shard that is being stopped.
+func (s *Shard) awaitEnd(m *meeting) {
+	timer := s.worker.Timers.NewTimer(min(gatherFor, s.worker.StopGrace/10))
+	defer timer.Stop()
+	select {
+	case <-m.ended:
+	case <-timer.C():
+	}
+}
+
+func (s *Shard) callAction(action *Action) (err error) {
+	defer func() {
+		if value := recover(); value != nil {
+			err = fmt.Errorf("panic: %v", value)
+			s.Log().Error("the action of a barrier panicked", "barrier", action.Name, "panic", value, "stack", string(debug.Stack()))
+		}
+	}()
+	return s.worker.OnBarrier(context.WithValue(s.handler, actionKey{}, action), s, action)
+}
+
+// hold keeps a shard that has started during an action from working. It counts as running meanwhile, so that it can take over that action.
+func (s *Shard) hold(ctx context.Context) error {
+	m := s.arrival.heldAt
+	if m == nil || !m.isOpen() {
+		return nil
+	}
+	s.Ready()
+	return ignoreCancellation(s.meet(ctx, m, nil))
+}

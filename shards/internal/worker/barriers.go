@@ -1,0 +1,356 @@
+package worker
+
+import (
+	"cmp"
+	"sync/atomic"
+	"time"
+
+	"github.com/weir-project/weir/dispatcher/session"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/node/noderuntime"
+)
+
+// This file has an incarnation's exchange with the leader about its group's barriers; arrive.go has what each shard does.
+//
+// A worker can have thousands of shards, and each message with news costs a log entry. Arrivals are therefore collected, and sent
+// together when the last shard has arrived. If some are late, the others are sent after a while, so that the status names the right ones.
+//
+// The leader says how a barrier has ended in an order, but only for the newest one, and only once. The response to a report says the
+// same, so a worker that waits keeps reporting, and needs no message to arrive.
+
+const (
+	// gatherFor is how long arrivals wait for those of the worker's other shards. It is also the time between retransmissions.
+	gatherFor = time.Second
+	// retrySoon applies to a shard that the cluster does not know to be running yet.
+	retrySoon = 100 * time.Millisecond
+	// maxArrivals limits a message, which must not delay heartbeats.
+	maxArrivals = 2_000
+	// maxFinds leaves room for the other reports in the 16 that a message may have.
+	maxFinds = 8
+)
+
+// meeting is one barrier, as far as the incarnation knows it.
+type meeting struct {
+	fsm.BarrierNotice
+
+	superseded chan struct{} // closed when a later barrier is known
+	ended      chan struct{} // closed when canceled is set
+	canceled   bool
+
+	// Guarded by the incarnation's lock.
+	waiters    map[session.Pair]*waiter
+	uncounted  int           // waiters whose arrival the leader has not confirmed
+	reportAt   time.Duration // when the waiters are next reported
+	permission uint64        // of the latest write order
+	// written is the report of a successful action.
+	written *fsm.BarrierReport
+}
+
+// waiter is a shard that has arrived.
+type waiter struct {
+	value   string
+	counted bool
+	orders  chan *fsm.BarrierOrder // has a capacity of one
+}
+
+// search is a request to open a barrier that shards have found in their streams.
+type search struct {
+	finders  map[session.Pair]bool
+	reportAt time.Duration
+	answered chan struct{} // closed when it turns out that the barrier has ended, and canceled is set
+	canceled bool
+}
+
+// sentReport remembers what the answers to one report are about.
+type sentReport struct {
+	meeting *meeting
+	report  fsm.BarrierReport
+}
+
+// barriers is guarded by the incarnation's lock, except for newest.
+type barriers struct {
+	inc  *noderuntime.Incarnation
+	node *noderuntime.Node
+
+	newest   atomic.Pointer[meeting]
+	awaited  map[*meeting]bool
+	searches map[string]*search
+	shards   map[session.Pair]*Shard
+
+	// One message is in flight at a time.
+	seq      uint64
+	inFlight []sentReport
+	sentAt   time.Duration
+}
+
+func newBarriers(node *noderuntime.Node, inc *noderuntime.Incarnation) *barriers {
+	b := &barriers{inc: inc, node: node, awaited: map[*meeting]bool{}, searches: map[string]*search{}, shards: map[session.Pair]*Shard{}}
+	none := newMeeting(fsm.BarrierNotice{})
+	close(none.ended)
+	b.newest.Store(none)
+	return b
+}
+
+func newMeeting(n fsm.BarrierNotice) *meeting {
+	return &meeting{BarrierNotice: n, superseded: make(chan struct{}), ended: make(chan struct{}), waiters: map[session.Pair]*waiter{}}
+}
+
+func (m *meeting) isOpen() bool { return !isClosed(m.ended) }
+
+// asksAll reports whether every shard should arrive at its next clean point.
+func (m *meeting) asksAll() bool { return m.Action == fsm.ActionArrive && m.isOpen() }
+
+// learn returns the meeting that an order is about, or nil if a later one is known. Orders never go back, so that is only a precaution.
+func (b *barriers) learn(n fsm.BarrierNotice) *meeting {
+	old := b.newest.Load()
+	switch order := cmp.Or(cmp.Compare(n.Key.Changefeed, old.Key.Changefeed), n.Key.At.Compare(old.Key.At)); {
+	case order == 0:
+		return old
+	case order < 0:
+		return nil
+	}
+	m := newMeeting(n)
+	b.newest.Store(m)
+	close(old.superseded)
+	old.reportAt = 0 // it has ended, and the response will say how
+	for _, s := range b.shards {
+		s.offer(m)
+	}
+	return m
+}
+
+// join is called for each new placement. It returns the barrier at which the shard must be held, if any.
+func (b *barriers) join(s *Shard) *meeting {
+	b.shards[s.placement.Pair] = s
+	notice := s.Work().Barrier
+	if notice.Action == 0 {
+		return nil
+	}
+	if m := b.learn(notice); notice.Action == fsm.ActionHold {
+		return m
+	}
+	return nil
+}
+
+func (b *barriers) obey(o *fsm.BarrierOrder) {
+	m := b.learn(fsm.BarrierNotice{Key: o.Key, Name: o.Name, Action: o.Action})
+	switch {
+	case m == nil:
+	case o.Action == fsm.ActionPass || o.Action == fsm.ActionCancel:
+		b.end(m, o.Action == fsm.ActionCancel)
+	case o.Action == fsm.ActionWrite && o.Permission > m.permission && len(o.Pairs) == 1:
+		if w := m.waiters[o.Pairs[0]]; w != nil && len(w.orders) == 0 {
+			m.permission = o.Permission
+			w.orders <- o
+		}
+	}
+}
+
+func (b *barriers) end(m *meeting, canceled bool) {
+	if !m.isOpen() {
+		return
+	}
+	m.canceled = canceled
+	close(m.ended)
+	delete(b.awaited, m)
+	if m == b.newest.Load() {
+		for _, s := range b.shards {
+			s.offer(m)
+		}
+	}
+}
+
+// addWaiter takes the incarnation's lock.
+func (b *barriers) addWaiter(m *meeting, s *Shard, value string) *waiter {
+	w := &waiter{value: value, orders: make(chan *fsm.BarrierOrder, 1)}
+	b.inc.Lock()
+	defer b.inc.Unlock()
+	if !m.isOpen() {
+		return w
+	}
+	first := len(m.waiters) == 0
+	if first {
+		m.reportAt = b.node.Elapsed() + gatherFor
+	}
+	m.waiters[s.placement.Pair], b.awaited[m] = w, true
+	m.uncounted++
+	if b.hurry(m) || first {
+		b.inc.Wake()
+	}
+	return w
+}
+
+// hurry makes the report due if there is nothing to wait for.
+func (b *barriers) hurry(m *meeting) bool {
+	complete := m.uncounted > 0 && len(m.waiters) >= len(b.shards)
+	if complete || isClosed(m.superseded) {
+		m.reportAt = 0
+	}
+	return m.reportAt == 0
+}
+
+// leave is called when a placement has ended.
+func (b *barriers) leave(pair session.Pair) {
+	delete(b.shards, pair)
+	for m := range b.awaited {
+		if w := m.waiters[pair]; w != nil && !w.counted {
+			m.uncounted--
+		}
+		delete(m.waiters, pair)
+		if len(m.waiters) == 0 {
+			delete(b.awaited, m)
+		}
+		b.hurry(m)
+	}
+}
+
+// reportWritten takes the incarnation's lock.
+func (b *barriers) reportWritten(m *meeting, o *fsm.BarrierOrder) {
+	b.inc.Lock()
+	defer b.inc.Unlock()
+	m.written, m.reportAt = &fsm.BarrierReport{Key: m.Key, What: fsm.BarrierReportWritten, Pairs: o.Pairs, Permission: o.Permission}, 0
+	b.inc.Wake()
+}
+
+// seek asks the leader to open a barrier until stop is called. Both take the incarnation's lock.
+func (b *barriers) seek(name string, pair session.Pair) (found *search, stop func()) {
+	b.inc.Lock()
+	defer b.inc.Unlock()
+	found = b.searches[name]
+	if found == nil {
+		found = &search{finders: map[session.Pair]bool{}, answered: make(chan struct{})}
+		b.searches[name] = found
+		b.inc.Wake()
+	}
+	found.finders[pair] = true
+	return found, func() {
+		b.inc.Lock()
+		defer b.inc.Unlock()
+		delete(found.finders, pair)
+		if len(found.finders) == 0 && b.searches[name] == found {
+			delete(b.searches, name)
+		}
+	}
+}
+
+// resend is called when messages may have been lost.
+func (b *barriers) resend() {
+	b.inFlight = nil
+	for m := range b.awaited {
+		m.reportAt = 0
+	}
+	for _, found := range b.searches {
+		found.reportAt = 0
+	}
+}
+
+// due returns the next message, if any, and the time until it should be called again. It takes the incarnation's lock.
+func (b *barriers) due(longest time.Duration) (message *session.BarrierReport, wait time.Duration) {
+	b.inc.Lock()
+	defer b.inc.Unlock()
+	if len(b.awaited)+len(b.searches) == 0 {
+		return nil, longest
+	}
+	// The runtime takes a wait of a whole heartbeat period to mean that nothing is pending.
+	now, wait := b.node.Elapsed(), longest/2
+	if b.inFlight != nil && now < b.sentAt+gatherFor {
+		return nil, min(wait, b.sentAt+gatherFor-now)
+	}
+	b.inFlight = nil
+	for m := range b.awaited {
+		if m.reportAt <= now {
+			b.inFlight, m.reportAt = append(b.inFlight, sentReport{m, m.report()}), now+gatherFor
+		}
+		wait = min(wait, m.reportAt-now)
+	}
+	for name, found := range b.searches {
+		if found.reportAt <= now && len(b.inFlight) < maxFinds {
+			b.inFlight, found.reportAt = append(b.inFlight, sentReport{report: found.report(name)}), now+gatherFor
+		}
+	}
+	if b.inFlight == nil {
+		return nil, wait
+	}
+	b.seq, b.sentAt = b.seq+1, now
+	message = &session.BarrierReport{Seq: b.seq}
+	for i := range b.inFlight {
+		message.Reports = append(message.Reports, b.inFlight[i].report)
+	}
+	return message, wait
+}
+
+// report returns the outcome of the action, or else the new arrivals. If there are none, it repeats one, only to get a response.
+func (m *meeting) report() fsm.BarrierReport {
+	if m.written != nil {
+		return *m.written
+	}
+	r := fsm.BarrierReport{Key: m.Key, What: fsm.BarrierReportWaiting}
+	for pair, w := range m.waiters {
+		if !w.counted || m.uncounted == 0 {
+			r.Pairs, r.Values = append(r.Pairs, pair), append(r.Values, w.value)
+		}
+		if len(r.Pairs) == min(max(m.uncounted, 1), maxArrivals) {
+			break
+		}
+	}
+	return r
+}
+
+func (s *search) report(name string) fsm.BarrierReport {
+	r := fsm.BarrierReport{What: fsm.BarrierReportFound, Name: name}
+	for pair := range s.finders {
+		r.Pairs = []fsm.Pair{pair}
+		break
+	}
+	return r
+}
+
+// receive takes the incarnation's lock.
+func (b *barriers) receive(a *session.BarrierAnswer) {
+	b.inc.Lock()
+	defer b.inc.Unlock()
+	if a.Seq != b.seq {
+		return
+	}
+	answers := a.Answers
+	for i := range b.inFlight {
+		sent := &b.inFlight[i]
+		if len(answers) < len(sent.report.Pairs) {
+			break
+		}
+		for j, pair := range sent.report.Pairs {
+			b.handleAnswer(sent, pair, answers[j])
+		}
+		answers = answers[len(sent.report.Pairs):]
+		if m := sent.meeting; m != nil && len(sent.report.Pairs) == maxArrivals {
+			m.reportAt = 0
+		}
+	}
+	b.inFlight = nil
+	b.inc.Wake()
+}
+
+func (b *barriers) handleAnswer(sent *sentReport, pair session.Pair, answer fsm.Reason) {
+	m, hasEnded := sent.meeting, answer == fsm.BarrierPass || answer == fsm.BarrierCanceled
+	switch {
+	case m == nil:
+		if found := b.searches[sent.report.Name]; found != nil && hasEnded {
+			found.canceled = answer == fsm.BarrierCanceled
+			close(found.answered)
+			delete(b.searches, sent.report.Name)
+		}
+	case hasEnded || answer == fsm.BarrierForget:
+		b.end(m, answer != fsm.BarrierPass)
+	case sent.report.What == fsm.BarrierReportWritten:
+		if answer != fsm.ReportCounted { // the placement has ended, and another runs the action
+			m.written = nil
+		}
+	case answer == fsm.BarrierRetry:
+		m.reportAt = min(m.reportAt, b.node.Elapsed()+retrySoon)
+	default: // a stale placement is stopped, and repeating its arrival would not help
+		if w := m.waiters[pair]; w != nil && !w.counted {
+			w.counted = true
+			m.uncounted--
+		}
+	}
+}
