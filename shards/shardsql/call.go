@@ -133,6 +133,22 @@ func (c *call) prepare() error {
 	return loseIfRejected(c.shard, c.claim.complete(c.supervisor.waiting, &c.link))
 }
 
+// onConnection claims the shard first, so that fn reads the last commits of all earlier owners.
+func (c *call) onConnection(ctx context.Context, fn func(context.Context, *sqlfence.Owner, *sql.Conn) error) error {
+	return c.run(ctx, func() error {
+		return c.retry(func() (err error) {
+			defer func() { c.link.releaseAfter(err) }()
+			if err := c.prepare(); err != nil {
+				return err
+			}
+			if err := c.link.connect(c.supervisor.waiting); err != nil {
+				return err
+			}
+			return fn(c.supervisor.waiting, c.claim.owner.Load(), c.link.conn)
+		})
+	})
+}
+
 func (c *call) attempt(onConn bool, begin beginFunc) (err error) {
 	defer func() { c.link.releaseAfter(err) }()
 	if err := c.prepare(); err != nil {

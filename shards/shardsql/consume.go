@@ -137,19 +137,6 @@ func (c *consumer[T]) open(ctx context.Context) error {
 	})
 }
 
-// onConnection claims the shard first, so that fn reads the last commits of all earlier owners.
 func (c *consumer[T]) onConnection(ctx context.Context, fn func(context.Context, *sqlfence.Owner, *sql.Conn) error) error {
-	call := newCall(c.pool.db, c.shard, c.options)
-	return call.run(ctx, func() error {
-		return call.retry(func() (err error) {
-			defer func() { call.link.releaseAfter(err) }()
-			if err := call.prepare(); err != nil {
-				return err
-			}
-			if err := call.link.connect(call.supervisor.waiting); err != nil {
-				return err
-			}
-			return fn(call.supervisor.waiting, call.claim.owner.Load(), call.link.conn)
-		})
-	})
+	return newCall(c.pool.db, c.shard, c.options).onConnection(ctx, fn)
 }

@@ -21,6 +21,11 @@ type Pool[T any] struct {
 // Do is the function [Do] for the pool's transactions.
 func (p *Pool[T]) Do(ctx context.Context, s *shards.Shard, fn func(context.Context, T) error, options ...Option) error {
 	c := newCall(p.db, s, options)
+	return c.between(ctx, func() error { return p.transact(ctx, c, fn) })
+}
+
+// transact runs a transaction without regard to barriers.
+func (p *Pool[T]) transact(ctx context.Context, c *call, fn func(context.Context, T) error) error {
 	if err := p.check(c.settings); err != nil {
 		return err
 	}
@@ -31,10 +36,8 @@ func (p *Pool[T]) Do(ctx context.Context, s *shards.Shard, fn func(context.Conte
 		}
 		return p.bind(tx, conn, fn), nil
 	}
-	return c.between(ctx, func() error {
-		return c.run(ctx, func() error {
-			return c.retry(func() error { return c.attempt(p.beginsOnConn, begin) })
-		})
+	return c.run(ctx, func() error {
+		return c.retry(func() error { return c.attempt(p.beginsOnConn, begin) })
 	})
 }
 

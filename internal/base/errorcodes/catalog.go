@@ -61,6 +61,7 @@ var catalog = []section{
 		{"BARRIER_CANCELED", "The barrier has ended without completing.", "See why with `weir group barriers`, and request it again."},
 		{"BARRIER_ACTION_FAILED", "The barrier's action keeps failing, and all shards wait.", "Fix the cause, or cancel it with `--force`."},
 		{"BARRIER_ACTION_UNRECORDED", "A barrier's action began a transaction that could be repeated.", "Write with `shardsql.Once`."},
+		{"BARRIER_ONCE_MISUSED", "`Once` was called outside its barrier's action, or twice for one database.", "Put all writes into one call."},
 		{"BARRIER_BLOCKED", "A shard has found a barrier in its stream, and cannot open it.", "See what is in the way with `weir group get`."},
 		{"NOT_CONFIRMED", "The command would stop live work, and its question was not answered with yes.", "Answer yes, or add `--yes`."},
 		{"GROUP_REMOVING", "The group is being removed.", "Wait until its last shard has stopped."},

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"runtime/debug"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -47,11 +47,18 @@ var errWriteInAction = advice.Errorf("BARRIER_ACTION_UNRECORDED: the action of a
 type Action struct {
 	Name     string
 	Arrivals []fsm.Arrival
-	// Databases is for package shardsql, which notes those in which the attempt has recorded the barrier.
-	Databases sync.Map
+	// Shard runs the action.
+	Shard *Shard
+	// Attempt tells this attempt from all others, also those of other workers.
+	Attempt int64
 }
 
 type actionKey struct{}
+
+// WithAction returns a context that belongs to an action.
+func WithAction(ctx context.Context, action *Action) context.Context {
+	return context.WithValue(ctx, actionKey{}, action)
+}
 
 // ActionOf returns the action that ctx belongs to, or nil.
 func ActionOf(ctx context.Context) *Action {
@@ -283,7 +290,7 @@ func (s *Shard) comeToRest(ctx context.Context, m *meeting, valueOf valueFunc) (
 		return "", s.Lose(reasonFailed, "the shard cannot arrive at a barrier, because one of its transactions may still commit")
 	}
 	if valueOf != nil {
-		value, err = valueOf(context.WithValue(ctx, actionKey{}, &Action{}), s)
+		value, err = valueOf(WithAction(ctx, &Action{}), s)
 	}
 	return value, errors.Join(err, checkValue(value), ctx.Err())
 }
@@ -302,7 +309,7 @@ func (s *Shard) act(m *meeting, order *fsm.BarrierOrder) {
 	defer s.ClearStall(m)
 	since := s.worker.Node.Elapsed()
 	for delay := 100 * time.Millisecond; s.Check() == nil; delay = min(2*delay, maxActionDelay) {
-		err := s.callAction(&Action{Name: m.Name, Arrivals: order.Arrivals})
+		err := s.callAction(&Action{Name: m.Name, Arrivals: order.Arrivals, Shard: s, Attempt: rand.Int64()}) //nolint:gosec // it is no secret
 		if err == nil {
 			s.arrival.barriers.reportWritten(m, order)
 			s.awaitEnd(m)
@@ -336,7 +343,9 @@ func (s *Shard) callAction(action *Action) (err error) {
 			s.Log().Error("the action of a barrier panicked", "barrier", action.Name, "panic", value, "stack", string(debug.Stack()))
 		}
 	}()
-	return s.worker.OnBarrier(context.WithValue(s.handler, actionKey{}, action), s, action)
+	ctx, cancel := context.WithCancel(WithAction(s.handler, action))
+	defer cancel() // a goroutine that the action has left behind must not begin to write after the barrier
+	return s.worker.OnBarrier(ctx, s, action)
 }
 
 // hold keeps a shard that has started during an action from working. It counts as running meanwhile, so that it can take over that action.

@@ -1,0 +1,42 @@
+package sqlfence
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"strconv"
+)
+
+// The fence excludes only the earlier owners of the same keys, but any shard can run a barrier's action. So the action also inserts a
+// record, whose primary key admits one transaction. The record is a row of the cursors' table, which needs no further DDL or privilege.
+
+// ErrOnceMisused means that a transaction of a barrier's action was refused, because it could be repeated or skipped wrongly.
+var ErrOnceMisused = errors.New("BARRIER_ONCE_MISUSED")
+
+// PrepareRecords creates the table of the records if it is missing.
+func (o *Owner) PrepareRecords(ctx context.Context, conn *sql.Conn) error {
+	return o.WithClaimer(ctx, conn, func(claimer Claimer) error {
+		_, err := (&Cursor{owner: o}).hasRows(ctx, claimer.store)
+		return err
+	})
+}
+
+// RecordBarrier returns false if an earlier attempt of the action has committed the record. It notes the attempt in the record either way,
+// because only the database can tell that two pools of one attempt lead to it.
+func (o *Owner) RecordBarrier(ctx context.Context, tx Tx, name string, attempt int64) (isNew bool, err error) {
+	more := values{"barrier": o.Dialect.literal(name), "attempt": strconv.FormatInt(attempt, 10)}
+	insert := barrierInsert + " ON CONFLICT DO NOTHING"
+	if o.Dialect == MySQL { // ON DUPLICATE KEY UPDATE counts an unchanged row if the client has set CLIENT_FOUND_ROWS
+		insert, more["ignore"] = barrierInsert, "IGNORE "
+	}
+	rows, err := tx.Exec(ctx, o.expand(insert, more))
+	if err != nil || rows == 1 {
+		return err == nil, err
+	}
+	if rows, err = tx.Exec(ctx, o.expand(barrierMark, more)); err == nil && rows == 0 {
+		err = fmt.Errorf("%w: the action of barrier %q has already called Once for this database, so a second function would never run; "+
+			"put all writes into one call", ErrOnceMisused, name)
+	}
+	return false, err
+}

@@ -1,0 +1,46 @@
+package shardsql
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+
+	"github.com/weir-project/weir/shards"
+	"github.com/weir-project/weir/shards/internal/sqlfence"
+	"github.com/weir-project/weir/shards/internal/worker"
+)
+
+// Once is [Do] for the action of a barrier, and commits fn's work exactly once, however often and on whichever shards the action runs. It
+// records the group and the barrier's name in the same transaction. If the database has that record, Once returns nil without calling fn.
+// The record outlives the cluster's memory of the barrier, so never use a name for two different barriers.
+//
+// Call it from [shards.Config.OnBarrier], with that function's arguments, and at most once for each database. Return its error, also
+// [ErrCommitUnknown]: the action is then called again, and finds out from the record whether the transaction has committed.
+func Once(ctx context.Context, db *sql.DB, s *shards.Shard, b shards.Barrier, fn func(context.Context, *sql.Tx) error, options ...Option) error {
+	return standardPool(db).Once(ctx, s, b, fn, options...)
+}
+
+// Once is the function [Once] for the pool's transactions.
+func (p *Pool[T]) Once(ctx context.Context, s *shards.Shard, b shards.Barrier, fn func(context.Context, T) error, options ...Option) error {
+	action, c := worker.ActionOf(ctx), newCall(p.db, s, options)
+	if action == nil || action.Shard != c.shard || action.Name != b.Name {
+		return fmt.Errorf("%w: this is not the action of barrier %q; call Once from Config.OnBarrier, with its context, shard and barrier",
+			sqlfence.ErrOnceMisused, b.Name)
+	}
+	if c.mode.ReadOnly {
+		return fmt.Errorf("%w: Once writes a record, so it cannot be ReadOnly; read with Do", sqlfence.ErrOnceMisused)
+	}
+	err := newCall(p.db, s, options).onConnection(ctx, func(ctx context.Context, owner *sqlfence.Owner, conn *sql.Conn) error {
+		return owner.PrepareRecords(ctx, conn)
+	})
+	if err != nil {
+		return err
+	}
+	return p.transact(ctx, c, func(ctx context.Context, tx T) error {
+		isNew, err := c.claim.owner.Load().RecordBarrier(ctx, p.adapt(tx, nil), action.Name, action.Attempt)
+		if !isNew {
+			return err
+		}
+		return fn(ctx, tx)
+	})
+}

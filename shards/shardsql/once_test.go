@@ -1,0 +1,101 @@
+//go:build full
+
+package shardsql_test
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/shards"
+	"github.com/weir-project/weir/shards/internal/worker"
+	"github.com/weir-project/weir/shards/shardsql"
+)
+
+// attemptOf returns the context of a new attempt of a barrier's action.
+func (r *rig) attemptOf(s *shards.Shard, name string) context.Context {
+	return worker.WithAction(r.t.Context(), &worker.Action{Name: name, Shard: (*worker.Shard)(s), Attempt: rand.Int64()})
+}
+
+func writeOnce(ctx context.Context, db *sql.DB, s *shards.Shard, name string) error {
+	return shardsql.Once(ctx, db, s, shards.Barrier{Name: name}, func(_ context.Context, tx *sql.Tx) error { return insert(tx, s) })
+}
+
+func TestOnceCommitsOnceForEachName(t *testing.T) {
+	each(t, cursorTargets, func(t *testing.T, r *rig) {
+		owned, _ := r.own("w", 2)
+		failure := errors.New("failure")
+		fail := func(context.Context, *sql.Tx) error { return failure }
+		require.ErrorIs(t, shardsql.Once(r.attemptOf(owned[0], "e"), r.db, owned[0], shards.Barrier{Name: "e"}, fail), failure)
+		for i, name := range []string{"e", "E", "é", `'\ ${group} %s`} {
+			for _, s := range owned {
+				require.NoError(t, writeOnce(r.attemptOf(s, name), r.db, s, name))
+				require.Equal(t, i+1, r.writes(), name)
+			}
+		}
+	})
+}
+
+func TestOnceExcludesAPausedOwnerOfAnotherShard(t *testing.T) {
+	each(t, []target{postgres15, mysql8, mariadb}, func(t *testing.T, r *rig) {
+		stale, successors := r.twoOwners(2)
+		_, resume := r.pauseIn(stale[0], func(fn func(*sql.Tx) error) error {
+			return shardsql.Once(r.attemptOf(stale[0], "b"), r.pool(1), stale[0], shards.Barrier{Name: "b"},
+				func(_ context.Context, tx *sql.Tx) error { return fn(tx) })
+		})
+		second := async(func() error { return writeOnce(r.attemptOf(successors[1], "b"), r.db, successors[1], "b") })
+		require.Never(t, func() bool { return len(second) > 0 }, 500*time.Millisecond, 10*time.Millisecond)
+		require.NoError(t, resume())
+		require.NoError(t, <-second)
+		require.Equal(t, 1, r.writes())
+	})
+}
+
+func TestOnceRefusesWhatItWouldSkipOrRepeat(t *testing.T) {
+	each(t, cursorTargets, func(t *testing.T, r *rig) {
+		owned, _ := r.own("w", 2)
+		s := owned[0]
+		for _, ctx := range []context.Context{t.Context(), r.attemptOf(s, "other"), r.attemptOf(owned[1], "b")} {
+			require.ErrorContains(t, writeOnce(ctx, r.db, s, "b"), "BARRIER_ONCE_MISUSED")
+		}
+		require.ErrorContains(t, writeOnce(worker.WithAction(t.Context(), &worker.Action{}), r.db, s, ""), "BARRIER_ONCE_MISUSED")
+		for range 2 {
+			ctx := r.attemptOf(s, "b")
+			require.NoError(t, writeOnce(ctx, r.db, s, "b"))
+			require.ErrorContains(t, writeOnce(ctx, r.db, s, "b"), "BARRIER_ONCE_MISUSED")
+			require.ErrorContains(t, writeOnce(ctx, r.pool(1), s, "b"), "BARRIER_ONCE_MISUSED")
+		}
+		require.Equal(t, 1, r.writes())
+	})
+}
+
+func TestOncePassesTheGateOfARepeatedAction(t *testing.T) {
+	each(t, []target{sqliteFile}, func(t *testing.T, r *rig) {
+		config := r.Config(shards.Config{Group: "g", Count: 1, Logger: hclog.NewNullLogger()})
+		attempts := 0
+		config.OnBarrier = func(ctx context.Context, s *shards.Shard, b shards.Barrier) error {
+			assert.ErrorContains(t, shardsql.Tx(ctx, r.db, s, func(tx *sql.Tx) error { return insert(tx, s) }), "BARRIER_ACTION_UNRECORDED")
+			assert.NoError(t, writeOnce(ctx, r.db, s, b.Name))
+			if attempts++; attempts == 1 {
+				return shardsql.ErrCommitUnknown
+			}
+			return nil
+		}
+		ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+		defer stop()
+		require.NoError(t, shards.Run(ctx, config, func(ctx context.Context, s *shards.Shard) error {
+			defer stop()
+			assert.NoError(t, s.Arrive(ctx, "b", ""))
+			return nil
+		}))
+		require.Equal(t, 2, attempts)
+		require.Equal(t, 1, r.writes())
+	})
+}
