@@ -52,14 +52,12 @@ func (c *Client) attemptTimeout(method string, req proto.Message) time.Duration 
 		replayTries = 10
 	)
 	switch r := req.(type) {
-	case *weirv1.WaitOperatorRequest:
-		return c.config.Try + time.Duration(r.GetWaitMs())*time.Millisecond
 	case *weirv1.ListEntriesRequest, *weirv1.ListOwnershipRequest: // may replay the log from a snapshot
 		return replayTries * c.config.Try
-	case *weirv1.VerifyChangefeedRequest:
-		return c.config.Try + time.Duration(r.GetWaitMs())*time.Millisecond
 	case *weirv1.WaitChangefeedRequest: // it waits for an agent's queries too
 		return replayTries*c.config.Try + time.Duration(r.GetWaitMs())*time.Millisecond
+	case interface{ GetWaitMs() uint32 }:
+		return c.config.Try + time.Duration(r.GetWaitMs())*time.Millisecond
 	case *weirv1.TransferLeadershipRequest: // may have to reach the leader with Raft's heartbeats
 		return 2 * c.config.Try
 	case *weirv1.CheckChangefeedRequest:

@@ -118,5 +118,5 @@ func stillRunningError(ctx context.Context, op *weirv1.Operator) error {
 	}
 }
 
-// ReasonStillRunning is the reason code of a wait that ended before the operator finished.
+// ReasonStillRunning is the reason code of a wait that ended before the operator or barrier did, or before the watermark had risen.
 const ReasonStillRunning = "STILL_RUNNING"

@@ -60,6 +60,13 @@ func (s *Server) renderGroup(view *fsm.View, group fsm.Changefeed) *weirv1.Group
 		out.Health = string(grouphealth.Unknown)
 	}
 	out.Concerns, out.WatchedBy, out.Unwatched = s.groupConcerns(view, group, &h), h.WatchedBy, h.Unwatched
+	if b, open := view.OpenGroupBarrier(group.ID); open {
+		out.Barrier = s.renderGroupBarrier(view, group, b)
+	}
+	out.Watermark = int64(group.Watermark.TS)
+	if out.GetWatermark() > 0 {
+		out.WatermarkHolder = s.watermarkHolder(view, group)
+	}
 	if h.Lag != nil {
 		out.Lag = &weirv1.GroupLag{LagMs: h.Lag.LagMS, Shard: h.Lag.Shard, LimitMs: h.Lag.LimitMS}
 	}

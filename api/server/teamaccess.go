@@ -37,7 +37,9 @@ func targetsOf(req any) (targets, bool) {
 	case *weirv1.CreateGroupRequest, *weirv1.GetGroupRequest, *weirv1.UpdateGroupRequest, *weirv1.ResizeGroupRequest,
 		*weirv1.PauseGroupRequest, *weirv1.ResumeGroupRequest, *weirv1.RemoveGroupRequest:
 		return targets{groups: []string{r.(interface{ GetName() string }).GetName()}}, true
-	case *weirv1.ChangeShardsRequest, *weirv1.ListShardsRequest, *weirv1.GetOwnerRequest, *weirv1.WatchOwnersRequest:
+	case *weirv1.ChangeShardsRequest, *weirv1.ListShardsRequest, *weirv1.GetOwnerRequest, *weirv1.WatchOwnersRequest,
+		*weirv1.RequestBarrierRequest, *weirv1.GetGroupBarrierRequest, *weirv1.ListGroupBarriersRequest, *weirv1.CancelBarrierRequest,
+		*weirv1.GetWatermarkRequest:
 		return targets{groups: []string{r.(interface{ GetGroup() string }).GetGroup()}}, true
 	case *weirv1.GetNodeRequest, *weirv1.FenceNodeRequest, *weirv1.StartDrainRequest, *weirv1.ClearDrainRequest,
 		*weirv1.ConfigureNodeRequest, *weirv1.RemoveNodeRequest:

@@ -903,6 +903,8 @@ type DryRunRequest struct {
 	//	*DryRunRequest_SetLagThreshold
 	//	*DryRunRequest_ResizeGroup
 	//	*DryRunRequest_Reshard
+	//	*DryRunRequest_RequestBarrier
+	//	*DryRunRequest_CancelBarrier
 	Request       isDryRunRequest_Request `protobuf_oneof:"request"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1265,6 +1267,24 @@ func (x *DryRunRequest) GetReshard() *ReshardRequest {
 	return nil
 }
 
+func (x *DryRunRequest) GetRequestBarrier() *RequestBarrierRequest {
+	if x != nil {
+		if x, ok := x.Request.(*DryRunRequest_RequestBarrier); ok {
+			return x.RequestBarrier
+		}
+	}
+	return nil
+}
+
+func (x *DryRunRequest) GetCancelBarrier() *CancelBarrierRequest {
+	if x != nil {
+		if x, ok := x.Request.(*DryRunRequest_CancelBarrier); ok {
+			return x.CancelBarrier
+		}
+	}
+	return nil
+}
+
 type isDryRunRequest_Request interface {
 	isDryRunRequest_Request()
 }
@@ -1405,6 +1425,14 @@ type DryRunRequest_Reshard struct {
 	Reshard *ReshardRequest `protobuf:"bytes,36,opt,name=reshard,proto3,oneof"`
 }
 
+type DryRunRequest_RequestBarrier struct {
+	RequestBarrier *RequestBarrierRequest `protobuf:"bytes,37,opt,name=request_barrier,json=requestBarrier,proto3,oneof"`
+}
+
+type DryRunRequest_CancelBarrier struct {
+	CancelBarrier *CancelBarrierRequest `protobuf:"bytes,38,opt,name=cancel_barrier,json=cancelBarrier,proto3,oneof"`
+}
+
 func (*DryRunRequest_CreateChangefeed) isDryRunRequest_Request() {}
 
 func (*DryRunRequest_UpdateChangefeed) isDryRunRequest_Request() {}
@@ -1472,6 +1500,10 @@ func (*DryRunRequest_SetLagThreshold) isDryRunRequest_Request() {}
 func (*DryRunRequest_ResizeGroup) isDryRunRequest_Request() {}
 
 func (*DryRunRequest_Reshard) isDryRunRequest_Request() {}
+
+func (*DryRunRequest_RequestBarrier) isDryRunRequest_Request() {}
+
+func (*DryRunRequest_CancelBarrier) isDryRunRequest_Request() {}
 
 // DryRunResponse holds the verdict that the request would get.
 type DryRunResponse struct {
@@ -1883,7 +1915,7 @@ var File_weir_v1_explain_proto protoreflect.FileDescriptor
 
 const file_weir_v1_explain_proto_rawDesc = "" +
 	"\n" +
-	"\x15weir/v1/explain.proto\x12\aweir.v1\x1a\x16weir/v1/barriers.proto\x1a\x19weir/v1/changefeeds.proto\x1a\x15weir/v1/cluster.proto\x1a\x14weir/v1/common.proto\x1a\x14weir/v1/groups.proto\x1a\x18weir/v1/monitoring.proto\x1a\x13weir/v1/nodes.proto\x1a\x17weir/v1/operators.proto\x1a\x18weir/v1/scheduling.proto\x1a\x15weir/v1/session.proto\x1a\x14weir/v1/tables.proto\x1a\x1bweir/v1/verifications.proto\"K\n" +
+	"\x15weir/v1/explain.proto\x12\aweir.v1\x1a\x16weir/v1/barriers.proto\x1a\x19weir/v1/changefeeds.proto\x1a\x15weir/v1/cluster.proto\x1a\x14weir/v1/common.proto\x1a\x1cweir/v1/group_barriers.proto\x1a\x14weir/v1/groups.proto\x1a\x18weir/v1/monitoring.proto\x1a\x13weir/v1/nodes.proto\x1a\x17weir/v1/operators.proto\x1a\x18weir/v1/scheduling.proto\x1a\x15weir/v1/session.proto\x1a\x14weir/v1/tables.proto\x1a\x1bweir/v1/verifications.proto\"K\n" +
 	"\x0fExplanationLine\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x0e\n" +
 	"\x02by\x18\x02 \x01(\tR\x02by\x12\x12\n" +
@@ -1948,7 +1980,7 @@ const file_weir_v1_explain_proto_rawDesc = "" +
 	"\x0frequest_time_ms\x18\x03 \x01(\x04R\rrequestTimeMs\x12\x1f\n" +
 	"\vanswered_ms\x18\x04 \x01(\x04R\n" +
 	"answeredMs\x12/\n" +
-	"\x13fingerprint_matches\x18\x05 \x01(\bR\x12fingerprintMatches\"\x97\x13\n" +
+	"\x13fingerprint_matches\x18\x05 \x01(\bR\x12fingerprintMatches\"\xaa\x14\n" +
 	"\rDryRunRequest\x12(\n" +
 	"\x04read\x18\x01 \x01(\v2\x14.weir.v1.ReadOptionsR\x04read\x12\x19\n" +
 	"\bat_index\x18\x02 \x01(\x04R\aatIndex\x12O\n" +
@@ -1996,7 +2028,9 @@ const file_weir_v1_explain_proto_rawDesc = "" +
 	"\fremove_group\x18! \x01(\v2\x1b.weir.v1.RemoveGroupRequestH\x00R\vremoveGroup\x12M\n" +
 	"\x11set_lag_threshold\x18\" \x01(\v2\x1f.weir.v1.SetLagThresholdRequestH\x00R\x0fsetLagThreshold\x12@\n" +
 	"\fresize_group\x18# \x01(\v2\x1b.weir.v1.ResizeGroupRequestH\x00R\vresizeGroup\x123\n" +
-	"\areshard\x18$ \x01(\v2\x17.weir.v1.ReshardRequestH\x00R\areshardB\t\n" +
+	"\areshard\x18$ \x01(\v2\x17.weir.v1.ReshardRequestH\x00R\areshard\x12I\n" +
+	"\x0frequest_barrier\x18% \x01(\v2\x1e.weir.v1.RequestBarrierRequestH\x00R\x0erequestBarrier\x12F\n" +
+	"\x0ecancel_barrier\x18& \x01(\v2\x1d.weir.v1.CancelBarrierRequestH\x00R\rcancelBarrierB\t\n" +
 	"\arequest\"\x88\x01\n" +
 	"\x0eDryRunResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x19\n" +
@@ -2116,8 +2150,10 @@ var file_weir_v1_explain_proto_goTypes = []any{
 	(*SetLagThresholdRequest)(nil),      // 53: weir.v1.SetLagThresholdRequest
 	(*ResizeGroupRequest)(nil),          // 54: weir.v1.ResizeGroupRequest
 	(*ReshardRequest)(nil),              // 55: weir.v1.ReshardRequest
-	(*Digest)(nil),                      // 56: weir.v1.Digest
-	(*Group)(nil),                       // 57: weir.v1.Group
+	(*RequestBarrierRequest)(nil),       // 56: weir.v1.RequestBarrierRequest
+	(*CancelBarrierRequest)(nil),        // 57: weir.v1.CancelBarrierRequest
+	(*Digest)(nil),                      // 58: weir.v1.Digest
+	(*Group)(nil),                       // 59: weir.v1.Group
 }
 var file_weir_v1_explain_proto_depIdxs = []int32{
 	0,  // 0: weir.v1.Explanation.lines:type_name -> weir.v1.ExplanationLine
@@ -2173,30 +2209,32 @@ var file_weir_v1_explain_proto_depIdxs = []int32{
 	53, // 50: weir.v1.DryRunRequest.set_lag_threshold:type_name -> weir.v1.SetLagThresholdRequest
 	54, // 51: weir.v1.DryRunRequest.resize_group:type_name -> weir.v1.ResizeGroupRequest
 	55, // 52: weir.v1.DryRunRequest.reshard:type_name -> weir.v1.ReshardRequest
-	20, // 53: weir.v1.DryRunResponse.header:type_name -> weir.v1.ResponseHeader
-	11, // 54: weir.v1.DryRunResponse.verdict:type_name -> weir.v1.Verdict
-	19, // 55: weir.v1.GetStateAtRequest.read:type_name -> weir.v1.ReadOptions
-	56, // 56: weir.v1.StateSummary.hash:type_name -> weir.v1.Digest
-	57, // 57: weir.v1.StateSummary.groups:type_name -> weir.v1.Group
-	20, // 58: weir.v1.GetStateAtResponse.header:type_name -> weir.v1.ResponseHeader
-	16, // 59: weir.v1.GetStateAtResponse.state:type_name -> weir.v1.StateSummary
-	2,  // 60: weir.v1.Explain.ExplainDispatcher:input_type -> weir.v1.ExplainDispatcherRequest
-	6,  // 61: weir.v1.Explain.ExplainOperator:input_type -> weir.v1.ExplainOperatorRequest
-	8,  // 62: weir.v1.Explain.ExplainBarrier:input_type -> weir.v1.ExplainBarrierRequest
-	10, // 63: weir.v1.Explain.ExplainRequest:input_type -> weir.v1.ExplainRequestRequest
-	13, // 64: weir.v1.Explain.DryRun:input_type -> weir.v1.DryRunRequest
-	15, // 65: weir.v1.Explain.GetStateAt:input_type -> weir.v1.GetStateAtRequest
-	3,  // 66: weir.v1.Explain.ExplainDispatcher:output_type -> weir.v1.ExplainDispatcherResponse
-	7,  // 67: weir.v1.Explain.ExplainOperator:output_type -> weir.v1.ExplainOperatorResponse
-	9,  // 68: weir.v1.Explain.ExplainBarrier:output_type -> weir.v1.ExplainBarrierResponse
-	12, // 69: weir.v1.Explain.ExplainRequest:output_type -> weir.v1.ExplainRequestResponse
-	14, // 70: weir.v1.Explain.DryRun:output_type -> weir.v1.DryRunResponse
-	17, // 71: weir.v1.Explain.GetStateAt:output_type -> weir.v1.GetStateAtResponse
-	66, // [66:72] is the sub-list for method output_type
-	60, // [60:66] is the sub-list for method input_type
-	60, // [60:60] is the sub-list for extension type_name
-	60, // [60:60] is the sub-list for extension extendee
-	0,  // [0:60] is the sub-list for field type_name
+	56, // 53: weir.v1.DryRunRequest.request_barrier:type_name -> weir.v1.RequestBarrierRequest
+	57, // 54: weir.v1.DryRunRequest.cancel_barrier:type_name -> weir.v1.CancelBarrierRequest
+	20, // 55: weir.v1.DryRunResponse.header:type_name -> weir.v1.ResponseHeader
+	11, // 56: weir.v1.DryRunResponse.verdict:type_name -> weir.v1.Verdict
+	19, // 57: weir.v1.GetStateAtRequest.read:type_name -> weir.v1.ReadOptions
+	58, // 58: weir.v1.StateSummary.hash:type_name -> weir.v1.Digest
+	59, // 59: weir.v1.StateSummary.groups:type_name -> weir.v1.Group
+	20, // 60: weir.v1.GetStateAtResponse.header:type_name -> weir.v1.ResponseHeader
+	16, // 61: weir.v1.GetStateAtResponse.state:type_name -> weir.v1.StateSummary
+	2,  // 62: weir.v1.Explain.ExplainDispatcher:input_type -> weir.v1.ExplainDispatcherRequest
+	6,  // 63: weir.v1.Explain.ExplainOperator:input_type -> weir.v1.ExplainOperatorRequest
+	8,  // 64: weir.v1.Explain.ExplainBarrier:input_type -> weir.v1.ExplainBarrierRequest
+	10, // 65: weir.v1.Explain.ExplainRequest:input_type -> weir.v1.ExplainRequestRequest
+	13, // 66: weir.v1.Explain.DryRun:input_type -> weir.v1.DryRunRequest
+	15, // 67: weir.v1.Explain.GetStateAt:input_type -> weir.v1.GetStateAtRequest
+	3,  // 68: weir.v1.Explain.ExplainDispatcher:output_type -> weir.v1.ExplainDispatcherResponse
+	7,  // 69: weir.v1.Explain.ExplainOperator:output_type -> weir.v1.ExplainOperatorResponse
+	9,  // 70: weir.v1.Explain.ExplainBarrier:output_type -> weir.v1.ExplainBarrierResponse
+	12, // 71: weir.v1.Explain.ExplainRequest:output_type -> weir.v1.ExplainRequestResponse
+	14, // 72: weir.v1.Explain.DryRun:output_type -> weir.v1.DryRunResponse
+	17, // 73: weir.v1.Explain.GetStateAt:output_type -> weir.v1.GetStateAtResponse
+	68, // [68:74] is the sub-list for method output_type
+	62, // [62:68] is the sub-list for method input_type
+	62, // [62:62] is the sub-list for extension type_name
+	62, // [62:62] is the sub-list for extension extendee
+	0,  // [0:62] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_explain_proto_init() }
@@ -2208,6 +2246,7 @@ func file_weir_v1_explain_proto_init() {
 	file_weir_v1_changefeeds_proto_init()
 	file_weir_v1_cluster_proto_init()
 	file_weir_v1_common_proto_init()
+	file_weir_v1_group_barriers_proto_init()
 	file_weir_v1_groups_proto_init()
 	file_weir_v1_monitoring_proto_init()
 	file_weir_v1_nodes_proto_init()
@@ -2251,6 +2290,8 @@ func file_weir_v1_explain_proto_init() {
 		(*DryRunRequest_SetLagThreshold)(nil),
 		(*DryRunRequest_ResizeGroup)(nil),
 		(*DryRunRequest_Reshard)(nil),
+		(*DryRunRequest_RequestBarrier)(nil),
+		(*DryRunRequest_CancelBarrier)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -119,9 +119,14 @@ type Group struct {
 	// "progress_deadline" and "lag". Only the leader knows it. Not set in watches.
 	WatchedBy []string `protobuf:"bytes,19,rep,name=watched_by,json=watchedBy,proto3" json:"watched_by,omitempty"`
 	// A sentence for people if nothing would notice a handler that does no work. That is no concern. Not set in watches.
-	Unwatched     string `protobuf:"bytes,20,opt,name=unwatched,proto3" json:"unwatched,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Unwatched string `protobuf:"bytes,20,opt,name=unwatched,proto3" json:"unwatched,omitempty"`
+	// The open barrier, if any. Not set in watches.
+	Barrier *GroupBarrier `protobuf:"bytes,21,opt,name=barrier,proto3" json:"barrier,omitempty"`
+	// As in GetWatermarkResponse. The holder is set only once a shard has reported a number. Not set in watches.
+	Watermark       int64            `protobuf:"varint,22,opt,name=watermark,proto3" json:"watermark,omitempty"`
+	WatermarkHolder *WatermarkHolder `protobuf:"bytes,23,opt,name=watermark_holder,json=watermarkHolder,proto3" json:"watermark_holder,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Group) Reset() {
@@ -292,6 +297,27 @@ func (x *Group) GetUnwatched() string {
 		return x.Unwatched
 	}
 	return ""
+}
+
+func (x *Group) GetBarrier() *GroupBarrier {
+	if x != nil {
+		return x.Barrier
+	}
+	return nil
+}
+
+func (x *Group) GetWatermark() int64 {
+	if x != nil {
+		return x.Watermark
+	}
+	return 0
+}
+
+func (x *Group) GetWatermarkHolder() *WatermarkHolder {
+	if x != nil {
+		return x.WatermarkHolder
+	}
+	return nil
 }
 
 // GroupLag is the highest lag that a group's workers report.
@@ -2480,7 +2506,7 @@ var File_weir_v1_groups_proto protoreflect.FileDescriptor
 
 const file_weir_v1_groups_proto_rawDesc = "" +
 	"\n" +
-	"\x14weir/v1/groups.proto\x12\aweir.v1\x1a\x19weir/v1/changefeeds.proto\x1a\x14weir/v1/common.proto\x1a\x19weir/v1/dispatchers.proto\x1a\x16weir/v1/overview.proto\"\x93\x05\n" +
+	"\x14weir/v1/groups.proto\x12\aweir.v1\x1a\x19weir/v1/changefeeds.proto\x1a\x14weir/v1/common.proto\x1a\x19weir/v1/dispatchers.proto\x1a\x1cweir/v1/group_barriers.proto\x1a\x16weir/v1/overview.proto\"\xa7\x06\n" +
 	"\x05Group\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12,\n" +
@@ -2506,7 +2532,10 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\x03lag\x18\x12 \x01(\v2\x11.weir.v1.GroupLagR\x03lag\x12\x1d\n" +
 	"\n" +
 	"watched_by\x18\x13 \x03(\tR\twatchedBy\x12\x1c\n" +
-	"\tunwatched\x18\x14 \x01(\tR\tunwatched\"R\n" +
+	"\tunwatched\x18\x14 \x01(\tR\tunwatched\x12/\n" +
+	"\abarrier\x18\x15 \x01(\v2\x15.weir.v1.GroupBarrierR\abarrier\x12\x1c\n" +
+	"\twatermark\x18\x16 \x01(\x03R\twatermark\x12C\n" +
+	"\x10watermark_holder\x18\x17 \x01(\v2\x18.weir.v1.WatermarkHolderR\x0fwatermarkHolder\"R\n" +
 	"\bGroupLag\x12\x15\n" +
 	"\x06lag_ms\x18\x01 \x01(\x04R\x05lagMs\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\tR\x05shard\x12\x19\n" +
@@ -2676,7 +2705,8 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\x18GROUP_STATUS_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14GROUP_STATUS_RUNNING\x10\x01\x12\x17\n" +
 	"\x13GROUP_STATUS_PAUSED\x10\x02\x12\x19\n" +
-	"\x15GROUP_STATUS_REMOVING\x10\x032\xa8\a\n" +
+	"\x15GROUP_STATUS_REMOVING\x10\x032\xca\n" +
+	"\n" +
 	"\x06Groups\x12H\n" +
 	"\vCreateGroup\x12\x1b.weir.v1.CreateGroupRequest\x1a\x1c.weir.v1.CreateGroupResponse\x12?\n" +
 	"\bGetGroup\x12\x18.weir.v1.GetGroupRequest\x1a\x19.weir.v1.GetGroupResponse\x12E\n" +
@@ -2693,7 +2723,12 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\n" +
 	"ListShards\x12\x1a.weir.v1.ListShardsRequest\x1a\x1b.weir.v1.ListShardsResponse\x12?\n" +
 	"\bGetOwner\x12\x18.weir.v1.GetOwnerRequest\x1a\x19.weir.v1.GetOwnerResponse\x12J\n" +
-	"\vWatchOwners\x12\x1b.weir.v1.WatchOwnersRequest\x1a\x1c.weir.v1.WatchOwnersResponse0\x01B0Z.github.com/weir-project/weir/api/weirv1;weirv1b\x06proto3"
+	"\vWatchOwners\x12\x1b.weir.v1.WatchOwnersRequest\x1a\x1c.weir.v1.WatchOwnersResponse0\x01\x12Q\n" +
+	"\x0eRequestBarrier\x12\x1e.weir.v1.RequestBarrierRequest\x1a\x1f.weir.v1.RequestBarrierResponse\x12T\n" +
+	"\x0fGetGroupBarrier\x12\x1f.weir.v1.GetGroupBarrierRequest\x1a .weir.v1.GetGroupBarrierResponse\x12Z\n" +
+	"\x11ListGroupBarriers\x12!.weir.v1.ListGroupBarriersRequest\x1a\".weir.v1.ListGroupBarriersResponse\x12N\n" +
+	"\rCancelBarrier\x12\x1d.weir.v1.CancelBarrierRequest\x1a\x1e.weir.v1.CancelBarrierResponse\x12K\n" +
+	"\fGetWatermark\x12\x1c.weir.v1.GetWatermarkRequest\x1a\x1d.weir.v1.GetWatermarkResponseB0Z.github.com/weir-project/weir/api/weirv1;weirv1b\x06proto3"
 
 var (
 	file_weir_v1_groups_proto_rawDescOnce sync.Once
@@ -2710,45 +2745,57 @@ func file_weir_v1_groups_proto_rawDescGZIP() []byte {
 var file_weir_v1_groups_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
 var file_weir_v1_groups_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_weir_v1_groups_proto_goTypes = []any{
-	(GroupStatus)(0),             // 0: weir.v1.GroupStatus
-	(*Group)(nil),                // 1: weir.v1.Group
-	(*GroupLag)(nil),             // 2: weir.v1.GroupLag
-	(*AutoResize)(nil),           // 3: weir.v1.AutoResize
-	(*Owner)(nil),                // 4: weir.v1.Owner
-	(*Vacancy)(nil),              // 5: weir.v1.Vacancy
-	(*Shard)(nil),                // 6: weir.v1.Shard
-	(*CreateGroupRequest)(nil),   // 7: weir.v1.CreateGroupRequest
-	(*CreateGroupResponse)(nil),  // 8: weir.v1.CreateGroupResponse
-	(*GetGroupRequest)(nil),      // 9: weir.v1.GetGroupRequest
-	(*GetGroupResponse)(nil),     // 10: weir.v1.GetGroupResponse
-	(*ListGroupsRequest)(nil),    // 11: weir.v1.ListGroupsRequest
-	(*ListGroupsResponse)(nil),   // 12: weir.v1.ListGroupsResponse
-	(*UpdateGroupRequest)(nil),   // 13: weir.v1.UpdateGroupRequest
-	(*UpdateGroupResponse)(nil),  // 14: weir.v1.UpdateGroupResponse
-	(*ChangeShardsRequest)(nil),  // 15: weir.v1.ChangeShardsRequest
-	(*ChangeShardsResponse)(nil), // 16: weir.v1.ChangeShardsResponse
-	(*ResizeGroupRequest)(nil),   // 17: weir.v1.ResizeGroupRequest
-	(*ResizeGroupResponse)(nil),  // 18: weir.v1.ResizeGroupResponse
-	(*ReshardRequest)(nil),       // 19: weir.v1.ReshardRequest
-	(*ReshardResponse)(nil),      // 20: weir.v1.ReshardResponse
-	(*PauseGroupRequest)(nil),    // 21: weir.v1.PauseGroupRequest
-	(*PauseGroupResponse)(nil),   // 22: weir.v1.PauseGroupResponse
-	(*ResumeGroupRequest)(nil),   // 23: weir.v1.ResumeGroupRequest
-	(*ResumeGroupResponse)(nil),  // 24: weir.v1.ResumeGroupResponse
-	(*RemoveGroupRequest)(nil),   // 25: weir.v1.RemoveGroupRequest
-	(*RemoveGroupResponse)(nil),  // 26: weir.v1.RemoveGroupResponse
-	(*ListShardsRequest)(nil),    // 27: weir.v1.ListShardsRequest
-	(*ListShardsResponse)(nil),   // 28: weir.v1.ListShardsResponse
-	(*GetOwnerRequest)(nil),      // 29: weir.v1.GetOwnerRequest
-	(*GetOwnerResponse)(nil),     // 30: weir.v1.GetOwnerResponse
-	(*WatchOwnersRequest)(nil),   // 31: weir.v1.WatchOwnersRequest
-	(*WatchOwnersResponse)(nil),  // 32: weir.v1.WatchOwnersResponse
-	(*PlacementRules)(nil),       // 33: weir.v1.PlacementRules
-	(*Concern)(nil),              // 34: weir.v1.Concern
-	(Phase)(0),                   // 35: weir.v1.Phase
-	(*RequestHeader)(nil),        // 36: weir.v1.RequestHeader
-	(*ResponseHeader)(nil),       // 37: weir.v1.ResponseHeader
-	(*ReadOptions)(nil),          // 38: weir.v1.ReadOptions
+	(GroupStatus)(0),                  // 0: weir.v1.GroupStatus
+	(*Group)(nil),                     // 1: weir.v1.Group
+	(*GroupLag)(nil),                  // 2: weir.v1.GroupLag
+	(*AutoResize)(nil),                // 3: weir.v1.AutoResize
+	(*Owner)(nil),                     // 4: weir.v1.Owner
+	(*Vacancy)(nil),                   // 5: weir.v1.Vacancy
+	(*Shard)(nil),                     // 6: weir.v1.Shard
+	(*CreateGroupRequest)(nil),        // 7: weir.v1.CreateGroupRequest
+	(*CreateGroupResponse)(nil),       // 8: weir.v1.CreateGroupResponse
+	(*GetGroupRequest)(nil),           // 9: weir.v1.GetGroupRequest
+	(*GetGroupResponse)(nil),          // 10: weir.v1.GetGroupResponse
+	(*ListGroupsRequest)(nil),         // 11: weir.v1.ListGroupsRequest
+	(*ListGroupsResponse)(nil),        // 12: weir.v1.ListGroupsResponse
+	(*UpdateGroupRequest)(nil),        // 13: weir.v1.UpdateGroupRequest
+	(*UpdateGroupResponse)(nil),       // 14: weir.v1.UpdateGroupResponse
+	(*ChangeShardsRequest)(nil),       // 15: weir.v1.ChangeShardsRequest
+	(*ChangeShardsResponse)(nil),      // 16: weir.v1.ChangeShardsResponse
+	(*ResizeGroupRequest)(nil),        // 17: weir.v1.ResizeGroupRequest
+	(*ResizeGroupResponse)(nil),       // 18: weir.v1.ResizeGroupResponse
+	(*ReshardRequest)(nil),            // 19: weir.v1.ReshardRequest
+	(*ReshardResponse)(nil),           // 20: weir.v1.ReshardResponse
+	(*PauseGroupRequest)(nil),         // 21: weir.v1.PauseGroupRequest
+	(*PauseGroupResponse)(nil),        // 22: weir.v1.PauseGroupResponse
+	(*ResumeGroupRequest)(nil),        // 23: weir.v1.ResumeGroupRequest
+	(*ResumeGroupResponse)(nil),       // 24: weir.v1.ResumeGroupResponse
+	(*RemoveGroupRequest)(nil),        // 25: weir.v1.RemoveGroupRequest
+	(*RemoveGroupResponse)(nil),       // 26: weir.v1.RemoveGroupResponse
+	(*ListShardsRequest)(nil),         // 27: weir.v1.ListShardsRequest
+	(*ListShardsResponse)(nil),        // 28: weir.v1.ListShardsResponse
+	(*GetOwnerRequest)(nil),           // 29: weir.v1.GetOwnerRequest
+	(*GetOwnerResponse)(nil),          // 30: weir.v1.GetOwnerResponse
+	(*WatchOwnersRequest)(nil),        // 31: weir.v1.WatchOwnersRequest
+	(*WatchOwnersResponse)(nil),       // 32: weir.v1.WatchOwnersResponse
+	(*PlacementRules)(nil),            // 33: weir.v1.PlacementRules
+	(*Concern)(nil),                   // 34: weir.v1.Concern
+	(*GroupBarrier)(nil),              // 35: weir.v1.GroupBarrier
+	(*WatermarkHolder)(nil),           // 36: weir.v1.WatermarkHolder
+	(Phase)(0),                        // 37: weir.v1.Phase
+	(*RequestHeader)(nil),             // 38: weir.v1.RequestHeader
+	(*ResponseHeader)(nil),            // 39: weir.v1.ResponseHeader
+	(*ReadOptions)(nil),               // 40: weir.v1.ReadOptions
+	(*RequestBarrierRequest)(nil),     // 41: weir.v1.RequestBarrierRequest
+	(*GetGroupBarrierRequest)(nil),    // 42: weir.v1.GetGroupBarrierRequest
+	(*ListGroupBarriersRequest)(nil),  // 43: weir.v1.ListGroupBarriersRequest
+	(*CancelBarrierRequest)(nil),      // 44: weir.v1.CancelBarrierRequest
+	(*GetWatermarkRequest)(nil),       // 45: weir.v1.GetWatermarkRequest
+	(*RequestBarrierResponse)(nil),    // 46: weir.v1.RequestBarrierResponse
+	(*GetGroupBarrierResponse)(nil),   // 47: weir.v1.GetGroupBarrierResponse
+	(*ListGroupBarriersResponse)(nil), // 48: weir.v1.ListGroupBarriersResponse
+	(*CancelBarrierResponse)(nil),     // 49: weir.v1.CancelBarrierResponse
+	(*GetWatermarkResponse)(nil),      // 50: weir.v1.GetWatermarkResponse
 }
 var file_weir_v1_groups_proto_depIdxs = []int32{
 	0,  // 0: weir.v1.Group.status:type_name -> weir.v1.GroupStatus
@@ -2756,71 +2803,83 @@ var file_weir_v1_groups_proto_depIdxs = []int32{
 	34, // 2: weir.v1.Group.concerns:type_name -> weir.v1.Concern
 	3,  // 3: weir.v1.Group.auto_resize:type_name -> weir.v1.AutoResize
 	2,  // 4: weir.v1.Group.lag:type_name -> weir.v1.GroupLag
-	5,  // 5: weir.v1.Owner.vacancy:type_name -> weir.v1.Vacancy
-	35, // 6: weir.v1.Shard.phase:type_name -> weir.v1.Phase
-	36, // 7: weir.v1.CreateGroupRequest.header:type_name -> weir.v1.RequestHeader
-	33, // 8: weir.v1.CreateGroupRequest.placement:type_name -> weir.v1.PlacementRules
-	37, // 9: weir.v1.CreateGroupResponse.header:type_name -> weir.v1.ResponseHeader
-	38, // 10: weir.v1.GetGroupRequest.read:type_name -> weir.v1.ReadOptions
-	37, // 11: weir.v1.GetGroupResponse.header:type_name -> weir.v1.ResponseHeader
-	1,  // 12: weir.v1.GetGroupResponse.group:type_name -> weir.v1.Group
-	38, // 13: weir.v1.ListGroupsRequest.read:type_name -> weir.v1.ReadOptions
-	37, // 14: weir.v1.ListGroupsResponse.header:type_name -> weir.v1.ResponseHeader
-	1,  // 15: weir.v1.ListGroupsResponse.groups:type_name -> weir.v1.Group
-	36, // 16: weir.v1.UpdateGroupRequest.header:type_name -> weir.v1.RequestHeader
-	33, // 17: weir.v1.UpdateGroupRequest.placement:type_name -> weir.v1.PlacementRules
-	37, // 18: weir.v1.UpdateGroupResponse.header:type_name -> weir.v1.ResponseHeader
-	36, // 19: weir.v1.ChangeShardsRequest.header:type_name -> weir.v1.RequestHeader
-	37, // 20: weir.v1.ChangeShardsResponse.header:type_name -> weir.v1.ResponseHeader
-	36, // 21: weir.v1.ResizeGroupRequest.header:type_name -> weir.v1.RequestHeader
-	3,  // 22: weir.v1.ResizeGroupRequest.auto_resize:type_name -> weir.v1.AutoResize
-	37, // 23: weir.v1.ResizeGroupResponse.header:type_name -> weir.v1.ResponseHeader
-	36, // 24: weir.v1.ReshardRequest.header:type_name -> weir.v1.RequestHeader
-	37, // 25: weir.v1.ReshardResponse.header:type_name -> weir.v1.ResponseHeader
-	36, // 26: weir.v1.PauseGroupRequest.header:type_name -> weir.v1.RequestHeader
-	37, // 27: weir.v1.PauseGroupResponse.header:type_name -> weir.v1.ResponseHeader
-	36, // 28: weir.v1.ResumeGroupRequest.header:type_name -> weir.v1.RequestHeader
-	37, // 29: weir.v1.ResumeGroupResponse.header:type_name -> weir.v1.ResponseHeader
-	36, // 30: weir.v1.RemoveGroupRequest.header:type_name -> weir.v1.RequestHeader
-	37, // 31: weir.v1.RemoveGroupResponse.header:type_name -> weir.v1.ResponseHeader
-	38, // 32: weir.v1.ListShardsRequest.read:type_name -> weir.v1.ReadOptions
-	37, // 33: weir.v1.ListShardsResponse.header:type_name -> weir.v1.ResponseHeader
-	6,  // 34: weir.v1.ListShardsResponse.shards:type_name -> weir.v1.Shard
-	38, // 35: weir.v1.GetOwnerRequest.read:type_name -> weir.v1.ReadOptions
-	37, // 36: weir.v1.GetOwnerResponse.header:type_name -> weir.v1.ResponseHeader
-	4,  // 37: weir.v1.GetOwnerResponse.owner:type_name -> weir.v1.Owner
-	4,  // 38: weir.v1.WatchOwnersResponse.owners:type_name -> weir.v1.Owner
-	7,  // 39: weir.v1.Groups.CreateGroup:input_type -> weir.v1.CreateGroupRequest
-	9,  // 40: weir.v1.Groups.GetGroup:input_type -> weir.v1.GetGroupRequest
-	11, // 41: weir.v1.Groups.ListGroups:input_type -> weir.v1.ListGroupsRequest
-	13, // 42: weir.v1.Groups.UpdateGroup:input_type -> weir.v1.UpdateGroupRequest
-	15, // 43: weir.v1.Groups.ChangeShards:input_type -> weir.v1.ChangeShardsRequest
-	17, // 44: weir.v1.Groups.ResizeGroup:input_type -> weir.v1.ResizeGroupRequest
-	19, // 45: weir.v1.Groups.Reshard:input_type -> weir.v1.ReshardRequest
-	21, // 46: weir.v1.Groups.PauseGroup:input_type -> weir.v1.PauseGroupRequest
-	23, // 47: weir.v1.Groups.ResumeGroup:input_type -> weir.v1.ResumeGroupRequest
-	25, // 48: weir.v1.Groups.RemoveGroup:input_type -> weir.v1.RemoveGroupRequest
-	27, // 49: weir.v1.Groups.ListShards:input_type -> weir.v1.ListShardsRequest
-	29, // 50: weir.v1.Groups.GetOwner:input_type -> weir.v1.GetOwnerRequest
-	31, // 51: weir.v1.Groups.WatchOwners:input_type -> weir.v1.WatchOwnersRequest
-	8,  // 52: weir.v1.Groups.CreateGroup:output_type -> weir.v1.CreateGroupResponse
-	10, // 53: weir.v1.Groups.GetGroup:output_type -> weir.v1.GetGroupResponse
-	12, // 54: weir.v1.Groups.ListGroups:output_type -> weir.v1.ListGroupsResponse
-	14, // 55: weir.v1.Groups.UpdateGroup:output_type -> weir.v1.UpdateGroupResponse
-	16, // 56: weir.v1.Groups.ChangeShards:output_type -> weir.v1.ChangeShardsResponse
-	18, // 57: weir.v1.Groups.ResizeGroup:output_type -> weir.v1.ResizeGroupResponse
-	20, // 58: weir.v1.Groups.Reshard:output_type -> weir.v1.ReshardResponse
-	22, // 59: weir.v1.Groups.PauseGroup:output_type -> weir.v1.PauseGroupResponse
-	24, // 60: weir.v1.Groups.ResumeGroup:output_type -> weir.v1.ResumeGroupResponse
-	26, // 61: weir.v1.Groups.RemoveGroup:output_type -> weir.v1.RemoveGroupResponse
-	28, // 62: weir.v1.Groups.ListShards:output_type -> weir.v1.ListShardsResponse
-	30, // 63: weir.v1.Groups.GetOwner:output_type -> weir.v1.GetOwnerResponse
-	32, // 64: weir.v1.Groups.WatchOwners:output_type -> weir.v1.WatchOwnersResponse
-	52, // [52:65] is the sub-list for method output_type
-	39, // [39:52] is the sub-list for method input_type
-	39, // [39:39] is the sub-list for extension type_name
-	39, // [39:39] is the sub-list for extension extendee
-	0,  // [0:39] is the sub-list for field type_name
+	35, // 5: weir.v1.Group.barrier:type_name -> weir.v1.GroupBarrier
+	36, // 6: weir.v1.Group.watermark_holder:type_name -> weir.v1.WatermarkHolder
+	5,  // 7: weir.v1.Owner.vacancy:type_name -> weir.v1.Vacancy
+	37, // 8: weir.v1.Shard.phase:type_name -> weir.v1.Phase
+	38, // 9: weir.v1.CreateGroupRequest.header:type_name -> weir.v1.RequestHeader
+	33, // 10: weir.v1.CreateGroupRequest.placement:type_name -> weir.v1.PlacementRules
+	39, // 11: weir.v1.CreateGroupResponse.header:type_name -> weir.v1.ResponseHeader
+	40, // 12: weir.v1.GetGroupRequest.read:type_name -> weir.v1.ReadOptions
+	39, // 13: weir.v1.GetGroupResponse.header:type_name -> weir.v1.ResponseHeader
+	1,  // 14: weir.v1.GetGroupResponse.group:type_name -> weir.v1.Group
+	40, // 15: weir.v1.ListGroupsRequest.read:type_name -> weir.v1.ReadOptions
+	39, // 16: weir.v1.ListGroupsResponse.header:type_name -> weir.v1.ResponseHeader
+	1,  // 17: weir.v1.ListGroupsResponse.groups:type_name -> weir.v1.Group
+	38, // 18: weir.v1.UpdateGroupRequest.header:type_name -> weir.v1.RequestHeader
+	33, // 19: weir.v1.UpdateGroupRequest.placement:type_name -> weir.v1.PlacementRules
+	39, // 20: weir.v1.UpdateGroupResponse.header:type_name -> weir.v1.ResponseHeader
+	38, // 21: weir.v1.ChangeShardsRequest.header:type_name -> weir.v1.RequestHeader
+	39, // 22: weir.v1.ChangeShardsResponse.header:type_name -> weir.v1.ResponseHeader
+	38, // 23: weir.v1.ResizeGroupRequest.header:type_name -> weir.v1.RequestHeader
+	3,  // 24: weir.v1.ResizeGroupRequest.auto_resize:type_name -> weir.v1.AutoResize
+	39, // 25: weir.v1.ResizeGroupResponse.header:type_name -> weir.v1.ResponseHeader
+	38, // 26: weir.v1.ReshardRequest.header:type_name -> weir.v1.RequestHeader
+	39, // 27: weir.v1.ReshardResponse.header:type_name -> weir.v1.ResponseHeader
+	38, // 28: weir.v1.PauseGroupRequest.header:type_name -> weir.v1.RequestHeader
+	39, // 29: weir.v1.PauseGroupResponse.header:type_name -> weir.v1.ResponseHeader
+	38, // 30: weir.v1.ResumeGroupRequest.header:type_name -> weir.v1.RequestHeader
+	39, // 31: weir.v1.ResumeGroupResponse.header:type_name -> weir.v1.ResponseHeader
+	38, // 32: weir.v1.RemoveGroupRequest.header:type_name -> weir.v1.RequestHeader
+	39, // 33: weir.v1.RemoveGroupResponse.header:type_name -> weir.v1.ResponseHeader
+	40, // 34: weir.v1.ListShardsRequest.read:type_name -> weir.v1.ReadOptions
+	39, // 35: weir.v1.ListShardsResponse.header:type_name -> weir.v1.ResponseHeader
+	6,  // 36: weir.v1.ListShardsResponse.shards:type_name -> weir.v1.Shard
+	40, // 37: weir.v1.GetOwnerRequest.read:type_name -> weir.v1.ReadOptions
+	39, // 38: weir.v1.GetOwnerResponse.header:type_name -> weir.v1.ResponseHeader
+	4,  // 39: weir.v1.GetOwnerResponse.owner:type_name -> weir.v1.Owner
+	4,  // 40: weir.v1.WatchOwnersResponse.owners:type_name -> weir.v1.Owner
+	7,  // 41: weir.v1.Groups.CreateGroup:input_type -> weir.v1.CreateGroupRequest
+	9,  // 42: weir.v1.Groups.GetGroup:input_type -> weir.v1.GetGroupRequest
+	11, // 43: weir.v1.Groups.ListGroups:input_type -> weir.v1.ListGroupsRequest
+	13, // 44: weir.v1.Groups.UpdateGroup:input_type -> weir.v1.UpdateGroupRequest
+	15, // 45: weir.v1.Groups.ChangeShards:input_type -> weir.v1.ChangeShardsRequest
+	17, // 46: weir.v1.Groups.ResizeGroup:input_type -> weir.v1.ResizeGroupRequest
+	19, // 47: weir.v1.Groups.Reshard:input_type -> weir.v1.ReshardRequest
+	21, // 48: weir.v1.Groups.PauseGroup:input_type -> weir.v1.PauseGroupRequest
+	23, // 49: weir.v1.Groups.ResumeGroup:input_type -> weir.v1.ResumeGroupRequest
+	25, // 50: weir.v1.Groups.RemoveGroup:input_type -> weir.v1.RemoveGroupRequest
+	27, // 51: weir.v1.Groups.ListShards:input_type -> weir.v1.ListShardsRequest
+	29, // 52: weir.v1.Groups.GetOwner:input_type -> weir.v1.GetOwnerRequest
+	31, // 53: weir.v1.Groups.WatchOwners:input_type -> weir.v1.WatchOwnersRequest
+	41, // 54: weir.v1.Groups.RequestBarrier:input_type -> weir.v1.RequestBarrierRequest
+	42, // 55: weir.v1.Groups.GetGroupBarrier:input_type -> weir.v1.GetGroupBarrierRequest
+	43, // 56: weir.v1.Groups.ListGroupBarriers:input_type -> weir.v1.ListGroupBarriersRequest
+	44, // 57: weir.v1.Groups.CancelBarrier:input_type -> weir.v1.CancelBarrierRequest
+	45, // 58: weir.v1.Groups.GetWatermark:input_type -> weir.v1.GetWatermarkRequest
+	8,  // 59: weir.v1.Groups.CreateGroup:output_type -> weir.v1.CreateGroupResponse
+	10, // 60: weir.v1.Groups.GetGroup:output_type -> weir.v1.GetGroupResponse
+	12, // 61: weir.v1.Groups.ListGroups:output_type -> weir.v1.ListGroupsResponse
+	14, // 62: weir.v1.Groups.UpdateGroup:output_type -> weir.v1.UpdateGroupResponse
+	16, // 63: weir.v1.Groups.ChangeShards:output_type -> weir.v1.ChangeShardsResponse
+	18, // 64: weir.v1.Groups.ResizeGroup:output_type -> weir.v1.ResizeGroupResponse
+	20, // 65: weir.v1.Groups.Reshard:output_type -> weir.v1.ReshardResponse
+	22, // 66: weir.v1.Groups.PauseGroup:output_type -> weir.v1.PauseGroupResponse
+	24, // 67: weir.v1.Groups.ResumeGroup:output_type -> weir.v1.ResumeGroupResponse
+	26, // 68: weir.v1.Groups.RemoveGroup:output_type -> weir.v1.RemoveGroupResponse
+	28, // 69: weir.v1.Groups.ListShards:output_type -> weir.v1.ListShardsResponse
+	30, // 70: weir.v1.Groups.GetOwner:output_type -> weir.v1.GetOwnerResponse
+	32, // 71: weir.v1.Groups.WatchOwners:output_type -> weir.v1.WatchOwnersResponse
+	46, // 72: weir.v1.Groups.RequestBarrier:output_type -> weir.v1.RequestBarrierResponse
+	47, // 73: weir.v1.Groups.GetGroupBarrier:output_type -> weir.v1.GetGroupBarrierResponse
+	48, // 74: weir.v1.Groups.ListGroupBarriers:output_type -> weir.v1.ListGroupBarriersResponse
+	49, // 75: weir.v1.Groups.CancelBarrier:output_type -> weir.v1.CancelBarrierResponse
+	50, // 76: weir.v1.Groups.GetWatermark:output_type -> weir.v1.GetWatermarkResponse
+	59, // [59:77] is the sub-list for method output_type
+	41, // [41:59] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_groups_proto_init() }
@@ -2831,6 +2890,7 @@ func file_weir_v1_groups_proto_init() {
 	file_weir_v1_changefeeds_proto_init()
 	file_weir_v1_common_proto_init()
 	file_weir_v1_dispatchers_proto_init()
+	file_weir_v1_group_barriers_proto_init()
 	file_weir_v1_overview_proto_init()
 	file_weir_v1_groups_proto_msgTypes[5].OneofWrappers = []any{}
 	file_weir_v1_groups_proto_msgTypes[28].OneofWrappers = []any{

@@ -19,19 +19,24 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Groups_CreateGroup_FullMethodName  = "/weir.v1.Groups/CreateGroup"
-	Groups_GetGroup_FullMethodName     = "/weir.v1.Groups/GetGroup"
-	Groups_ListGroups_FullMethodName   = "/weir.v1.Groups/ListGroups"
-	Groups_UpdateGroup_FullMethodName  = "/weir.v1.Groups/UpdateGroup"
-	Groups_ChangeShards_FullMethodName = "/weir.v1.Groups/ChangeShards"
-	Groups_ResizeGroup_FullMethodName  = "/weir.v1.Groups/ResizeGroup"
-	Groups_Reshard_FullMethodName      = "/weir.v1.Groups/Reshard"
-	Groups_PauseGroup_FullMethodName   = "/weir.v1.Groups/PauseGroup"
-	Groups_ResumeGroup_FullMethodName  = "/weir.v1.Groups/ResumeGroup"
-	Groups_RemoveGroup_FullMethodName  = "/weir.v1.Groups/RemoveGroup"
-	Groups_ListShards_FullMethodName   = "/weir.v1.Groups/ListShards"
-	Groups_GetOwner_FullMethodName     = "/weir.v1.Groups/GetOwner"
-	Groups_WatchOwners_FullMethodName  = "/weir.v1.Groups/WatchOwners"
+	Groups_CreateGroup_FullMethodName       = "/weir.v1.Groups/CreateGroup"
+	Groups_GetGroup_FullMethodName          = "/weir.v1.Groups/GetGroup"
+	Groups_ListGroups_FullMethodName        = "/weir.v1.Groups/ListGroups"
+	Groups_UpdateGroup_FullMethodName       = "/weir.v1.Groups/UpdateGroup"
+	Groups_ChangeShards_FullMethodName      = "/weir.v1.Groups/ChangeShards"
+	Groups_ResizeGroup_FullMethodName       = "/weir.v1.Groups/ResizeGroup"
+	Groups_Reshard_FullMethodName           = "/weir.v1.Groups/Reshard"
+	Groups_PauseGroup_FullMethodName        = "/weir.v1.Groups/PauseGroup"
+	Groups_ResumeGroup_FullMethodName       = "/weir.v1.Groups/ResumeGroup"
+	Groups_RemoveGroup_FullMethodName       = "/weir.v1.Groups/RemoveGroup"
+	Groups_ListShards_FullMethodName        = "/weir.v1.Groups/ListShards"
+	Groups_GetOwner_FullMethodName          = "/weir.v1.Groups/GetOwner"
+	Groups_WatchOwners_FullMethodName       = "/weir.v1.Groups/WatchOwners"
+	Groups_RequestBarrier_FullMethodName    = "/weir.v1.Groups/RequestBarrier"
+	Groups_GetGroupBarrier_FullMethodName   = "/weir.v1.Groups/GetGroupBarrier"
+	Groups_ListGroupBarriers_FullMethodName = "/weir.v1.Groups/ListGroupBarriers"
+	Groups_CancelBarrier_FullMethodName     = "/weir.v1.Groups/CancelBarrier"
+	Groups_GetWatermark_FullMethodName      = "/weir.v1.Groups/GetWatermark"
 )
 
 // GroupsClient is the client API for Groups service.
@@ -69,6 +74,16 @@ type GroupsClient interface {
 	// WatchOwners streams the owners of all shards of a group, and then each change. The receiving server serves it from its own
 	// state. After an error, start again at any server.
 	WatchOwners(ctx context.Context, in *WatchOwnersRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchOwnersResponse], error)
+	// RequestBarrier opens a barrier, at which each shard arrives at its next clean point. It does not wait for that.
+	RequestBarrier(ctx context.Context, in *RequestBarrierRequest, opts ...grpc.CallOption) (*RequestBarrierResponse, error)
+	// GetGroupBarrier returns a barrier, and can wait for its end.
+	GetGroupBarrier(ctx context.Context, in *GetGroupBarrierRequest, opts ...grpc.CallOption) (*GetGroupBarrierResponse, error)
+	// ListGroupBarriers lists a group's recent barriers.
+	ListGroupBarriers(ctx context.Context, in *ListGroupBarriersRequest, opts ...grpc.CallOption) (*ListGroupBarriersResponse, error)
+	// CancelBarrier ends a barrier without its action, so that the shards continue.
+	CancelBarrier(ctx context.Context, in *CancelBarrierRequest, opts ...grpc.CallOption) (*CancelBarrierResponse, error)
+	// GetWatermark returns the lowest of the numbers that a group's shards have reported, and can wait for it to rise.
+	GetWatermark(ctx context.Context, in *GetWatermarkRequest, opts ...grpc.CallOption) (*GetWatermarkResponse, error)
 }
 
 type groupsClient struct {
@@ -218,6 +233,56 @@ func (c *groupsClient) WatchOwners(ctx context.Context, in *WatchOwnersRequest, 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Groups_WatchOwnersClient = grpc.ServerStreamingClient[WatchOwnersResponse]
 
+func (c *groupsClient) RequestBarrier(ctx context.Context, in *RequestBarrierRequest, opts ...grpc.CallOption) (*RequestBarrierResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RequestBarrierResponse)
+	err := c.cc.Invoke(ctx, Groups_RequestBarrier_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *groupsClient) GetGroupBarrier(ctx context.Context, in *GetGroupBarrierRequest, opts ...grpc.CallOption) (*GetGroupBarrierResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetGroupBarrierResponse)
+	err := c.cc.Invoke(ctx, Groups_GetGroupBarrier_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *groupsClient) ListGroupBarriers(ctx context.Context, in *ListGroupBarriersRequest, opts ...grpc.CallOption) (*ListGroupBarriersResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListGroupBarriersResponse)
+	err := c.cc.Invoke(ctx, Groups_ListGroupBarriers_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *groupsClient) CancelBarrier(ctx context.Context, in *CancelBarrierRequest, opts ...grpc.CallOption) (*CancelBarrierResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CancelBarrierResponse)
+	err := c.cc.Invoke(ctx, Groups_CancelBarrier_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *groupsClient) GetWatermark(ctx context.Context, in *GetWatermarkRequest, opts ...grpc.CallOption) (*GetWatermarkResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetWatermarkResponse)
+	err := c.cc.Invoke(ctx, Groups_GetWatermark_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // GroupsServer is the server API for Groups service.
 // All implementations must embed UnimplementedGroupsServer
 // for forward compatibility.
@@ -253,6 +318,16 @@ type GroupsServer interface {
 	// WatchOwners streams the owners of all shards of a group, and then each change. The receiving server serves it from its own
 	// state. After an error, start again at any server.
 	WatchOwners(*WatchOwnersRequest, grpc.ServerStreamingServer[WatchOwnersResponse]) error
+	// RequestBarrier opens a barrier, at which each shard arrives at its next clean point. It does not wait for that.
+	RequestBarrier(context.Context, *RequestBarrierRequest) (*RequestBarrierResponse, error)
+	// GetGroupBarrier returns a barrier, and can wait for its end.
+	GetGroupBarrier(context.Context, *GetGroupBarrierRequest) (*GetGroupBarrierResponse, error)
+	// ListGroupBarriers lists a group's recent barriers.
+	ListGroupBarriers(context.Context, *ListGroupBarriersRequest) (*ListGroupBarriersResponse, error)
+	// CancelBarrier ends a barrier without its action, so that the shards continue.
+	CancelBarrier(context.Context, *CancelBarrierRequest) (*CancelBarrierResponse, error)
+	// GetWatermark returns the lowest of the numbers that a group's shards have reported, and can wait for it to rise.
+	GetWatermark(context.Context, *GetWatermarkRequest) (*GetWatermarkResponse, error)
 	mustEmbedUnimplementedGroupsServer()
 }
 
@@ -301,6 +376,21 @@ func (UnimplementedGroupsServer) GetOwner(context.Context, *GetOwnerRequest) (*G
 }
 func (UnimplementedGroupsServer) WatchOwners(*WatchOwnersRequest, grpc.ServerStreamingServer[WatchOwnersResponse]) error {
 	return status.Error(codes.Unimplemented, "method WatchOwners not implemented")
+}
+func (UnimplementedGroupsServer) RequestBarrier(context.Context, *RequestBarrierRequest) (*RequestBarrierResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RequestBarrier not implemented")
+}
+func (UnimplementedGroupsServer) GetGroupBarrier(context.Context, *GetGroupBarrierRequest) (*GetGroupBarrierResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetGroupBarrier not implemented")
+}
+func (UnimplementedGroupsServer) ListGroupBarriers(context.Context, *ListGroupBarriersRequest) (*ListGroupBarriersResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListGroupBarriers not implemented")
+}
+func (UnimplementedGroupsServer) CancelBarrier(context.Context, *CancelBarrierRequest) (*CancelBarrierResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CancelBarrier not implemented")
+}
+func (UnimplementedGroupsServer) GetWatermark(context.Context, *GetWatermarkRequest) (*GetWatermarkResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetWatermark not implemented")
 }
 func (UnimplementedGroupsServer) mustEmbedUnimplementedGroupsServer() {}
 func (UnimplementedGroupsServer) testEmbeddedByValue()                {}
@@ -550,6 +640,96 @@ func _Groups_WatchOwners_Handler(srv interface{}, stream grpc.ServerStream) erro
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Groups_WatchOwnersServer = grpc.ServerStreamingServer[WatchOwnersResponse]
 
+func _Groups_RequestBarrier_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RequestBarrierRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(GroupsServer).RequestBarrier(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Groups_RequestBarrier_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(GroupsServer).RequestBarrier(ctx, req.(*RequestBarrierRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Groups_GetGroupBarrier_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetGroupBarrierRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(GroupsServer).GetGroupBarrier(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Groups_GetGroupBarrier_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(GroupsServer).GetGroupBarrier(ctx, req.(*GetGroupBarrierRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Groups_ListGroupBarriers_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListGroupBarriersRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(GroupsServer).ListGroupBarriers(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Groups_ListGroupBarriers_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(GroupsServer).ListGroupBarriers(ctx, req.(*ListGroupBarriersRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Groups_CancelBarrier_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CancelBarrierRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(GroupsServer).CancelBarrier(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Groups_CancelBarrier_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(GroupsServer).CancelBarrier(ctx, req.(*CancelBarrierRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Groups_GetWatermark_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetWatermarkRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(GroupsServer).GetWatermark(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Groups_GetWatermark_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(GroupsServer).GetWatermark(ctx, req.(*GetWatermarkRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Groups_ServiceDesc is the grpc.ServiceDesc for Groups service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -604,6 +784,26 @@ var Groups_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GetOwner",
 			Handler:    _Groups_GetOwner_Handler,
+		},
+		{
+			MethodName: "RequestBarrier",
+			Handler:    _Groups_RequestBarrier_Handler,
+		},
+		{
+			MethodName: "GetGroupBarrier",
+			Handler:    _Groups_GetGroupBarrier_Handler,
+		},
+		{
+			MethodName: "ListGroupBarriers",
+			Handler:    _Groups_ListGroupBarriers_Handler,
+		},
+		{
+			MethodName: "CancelBarrier",
+			Handler:    _Groups_CancelBarrier_Handler,
+		},
+		{
+			MethodName: "GetWatermark",
+			Handler:    _Groups_GetWatermark_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -41,6 +41,11 @@ func (s softState) NextAttempts(group fsm.ChangefeedID) map[fsm.DispatcherID]uin
 	return s.leader.NextAttempts(group)
 }
 
+// Watermark lets the API server say what holds a group's watermark.
+func (s softState) Watermark(id fsm.ChangefeedID) (leader.WatermarkInfo, bool) {
+	return s.leader.Watermark(id)
+}
+
 // GroupRate lets the API server record the load of groups.
 func (s softState) GroupRate(view *fsm.View, group fsm.ChangefeedID) (uint64, bool) {
 	return s.leader.GroupRate(view, group)

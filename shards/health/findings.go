@@ -55,7 +55,8 @@ func (e *Evaluator) findings(c *census) (all []Finding) {
 // problems returns the most important first.
 func (e *Evaluator) problems(c *census) []problem {
 	crashesFirst, crashesLater := e.crashProblem(c)
-	return slices.Concat(e.ownerProblem(c), crashesFirst, e.shardProblems(c), e.serviceProblems(), crashesLater, e.minorProblems())
+	return slices.Concat(e.ownerProblem(c), crashesFirst, e.shardProblems(c), e.serviceProblems(), crashesLater, e.barrierProblems(),
+		e.minorProblems())
 }
 
 // ownerProblem reports the shards that wait for a worker.
@@ -292,7 +293,7 @@ func (e *Evaluator) stalled(c *census) Finding {
 
 func stallAdvice(reason string) string {
 	switch reason {
-	case "SHARD_TX_FAILING", "SHARD_LAGGING", "SHARD_LAG_UNKNOWN":
+	case "SHARD_TX_FAILING", "SHARD_LAGGING", "SHARD_LAG_UNKNOWN", ReasonBarrierBlocked:
 		return errorcodes.Explain(reason, advice.Message{}).NextStep
 	case "SHARD_TX_ENDED":
 		return "Fix that write, and repeat those that were rejected. This report ends with a restart of the shard, or ten minutes after the last."

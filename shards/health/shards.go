@@ -195,7 +195,7 @@ func (e *Evaluator) countIdle(c *census, t fsm.Table, row fsm.Dispatcher, full b
 		c.unowned.add(t, row, e.before(w.Silence))
 	case w == nil && row.Phase != fsm.Absent: // its worker is fenced
 		c.unowned.add(t, row, e.meta.TimeMS)
-	case progress.StallReason == ReasonShardSaving:
+	case progress.StallReason == ReasonShardSaving, progress.StallReason == ReasonBarrierActionFailed:
 		c.saving++
 	case progress.Stalled():
 		c.stalled.add(t, row, e.before(time.Duration(progress.StateAgeMS)*time.Millisecond))

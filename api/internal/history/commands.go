@@ -27,6 +27,8 @@ func describeCommand(p *fsm.Proposal, f *fsm.Facts, previousMS int64) routedEven
 	case *fsm.Tick, *fsm.AdvanceCheckpoint, *fsm.AnnounceServer, *fsm.ReserveChangefeed, *fsm.AdvanceCleanup, *fsm.RecordVerdict,
 		*fsm.RecordComparison, *fsm.RecordStamps, *fsm.RecordCursors:
 		return routedEvent{} // routine, or one step of a request
+	case *fsm.RequestBarrier:
+		return routedEvent{} // an application may request one every second, which would displace all other requests
 	case *fsm.ReconcileTables:
 		return routedEvent{describeReconciliation(c, f), requestLane}
 	case *fsm.BeginTerm:
@@ -169,6 +171,8 @@ func describeGroupOrNodeRequest(command fsm.Command) *event {
 		return aboutGroup(c.Name, "was resumed"+settings(c, "name"))
 	case *fsm.RemoveGroup:
 		return aboutGroup(c.Name, "was removed")
+	case *fsm.CancelBarrier:
+		return aboutGroup(c.Group, "got a request to cancel barrier "+c.Name+settings(c, "group", "name"))
 	case *fsm.FenceNode:
 		e := aboutNode(c.Node, "was fenced")
 		e.Cause = c.Why

@@ -160,6 +160,12 @@ func changefeedChanges(d fsm.Diff, yield func(*change) bool) bool {
 
 func groupChanges(d fsm.Diff, yield func(*change) bool) bool {
 	for delta := range d.Groups() {
+		// A watched group has neither its watermark nor the number of its newest barrier.
+		progressed := delta.Before
+		progressed.Watermark, progressed.WatermarkAt, progressed.Chain = delta.After.Watermark, delta.After.WatermarkAt, delta.After.Chain
+		if reflect.DeepEqual(progressed, delta.After) {
+			continue
+		}
 		typ, row, _ := latest(d, &delta)
 		about := subject{kind: weirv1.ObjectKind_OBJECT_KIND_GROUP, changefeed: row.Name, ofGroup: true}
 		if !yield(&change{about, typ, func(c *weirv1.Change) { c.Object = &weirv1.Change_Group{Group: render.Group(row)} }}) {
@@ -174,6 +180,9 @@ func dispatcherChanges(d fsm.Diff, yield func(*change) bool) bool {
 		typ, row, view := latest(d, &delta)
 		table, _ := view.Table(row.Table)
 		feed, _ := view.ChangefeedByID(table.Changefeed)
+		if feed.IsGroup() && isArrival(&delta) {
+			continue
+		}
 		was, _ := d.Before.NodeOf(delta.Before.Incarnation)
 		is, _ := d.After.NodeOf(delta.After.Incarnation)
 		about := subject{
@@ -188,6 +197,13 @@ func dispatcherChanges(d fsm.Diff, yield func(*change) bool) bool {
 		}
 	}
 	return true
+}
+
+// isArrival reports whether a shard has only arrived at a barrier. Each barrier would otherwise send every shard to the watchers.
+func isArrival(delta *fsm.Delta[fsm.Dispatcher]) bool {
+	arrived := delta.Before
+	arrived.Position, arrived.Waits = delta.After.Position, delta.After.Waits
+	return delta.Before != delta.After && arrived == delta.After
 }
 
 // dispatcherDeltas yields the changed dispatchers, and then those of which only the pin has changed. A pin is a row of its own in

@@ -18,7 +18,11 @@ func Fields(c fsm.Command, maxItems int) []string { return fields(reflect.ValueO
 func fields(v reflect.Value, maxItems int) []string {
 	out := []string{}
 	for i := range v.NumField() {
-		if f := v.Type().Field(i); f.IsExported() && !v.Field(i).IsZero() {
+		switch f := v.Type().Field(i); {
+		case !f.IsExported() || v.Field(i).IsZero():
+		case v.Type() == reflect.TypeFor[fsm.BarrierReport]() && f.Name == "Values": // an application's data, and any reader can list the log
+			out = append(out, "values=withheld")
+		default:
 			out = append(out, snake(f.Name)+"="+format(v.Field(i), maxItems))
 		}
 	}

@@ -59,6 +59,12 @@ var catalog = []section{
 		{"BARRIER_BEGUN", "The barrier's action has begun, and may commit.", "Wait for it, or cancel it with `--force`."},
 		{"BARRIER_COMPLETED", "The barrier has completed, so it cannot be canceled.", "Nothing needs to be done."},
 		{"BARRIER_CANCELED", "The barrier has ended without completing.", "See why with `weir group barriers`, and request it again."},
+		{
+			"BARRIER_VALUES_UNAVAILABLE", "The barrier has completed, but its values are no longer kept, or the caller may not see them.",
+			"Request a barrier with a new name, or use an operator's certificate.",
+		},
+		{"BARRIER_WAITING", "A group's barrier has been open for a while, and its shards wait.", "See for what with `weir group get`."},
+		{"BARRIER_TIMED_OUT", "A group's last barrier was canceled by its deadline.", "Check that every handler arrives, or allow more time."},
 		{"BARRIER_ACTION_FAILED", "The barrier's action keeps failing, and all shards wait.", "Fix the cause, or cancel it with `--force`."},
 		{"BARRIER_ACTION_UNRECORDED", "A barrier's action began a transaction that could be repeated.", "Write with `shardsql.Once`."},
 		{"BARRIER_ONCE_MISUSED", "`Once` was called outside its barrier's action, or twice for one database.", "Put all writes into one call."},

@@ -37,6 +37,10 @@ func groupCommandOf(view *fsm.View, req Request) (fsm.Command, error) {
 		return &fsm.ResumeGroup{Name: r.GetName(), Shards: r.GetShards()}, nil
 	case *weirv1.RemoveGroupRequest:
 		return &fsm.RemoveGroup{Name: r.GetName()}, nil
+	case *weirv1.RequestBarrierRequest:
+		return &fsm.RequestBarrier{Group: r.GetGroup(), Name: r.GetName(), TimeoutMS: r.GetTimeoutMs()}, nil
+	case *weirv1.CancelBarrierRequest:
+		return &fsm.CancelBarrier{Group: r.GetGroup(), Name: r.GetName(), Force: r.GetForce()}, nil
 	default:
 		return nodeCommandOf(req)
 	}

@@ -2,6 +2,7 @@ from weir.v1 import barriers_pb2 as _barriers_pb2
 from weir.v1 import changefeeds_pb2 as _changefeeds_pb2
 from weir.v1 import cluster_pb2 as _cluster_pb2
 from weir.v1 import common_pb2 as _common_pb2
+from weir.v1 import group_barriers_pb2 as _group_barriers_pb2
 from weir.v1 import groups_pb2 as _groups_pb2
 from weir.v1 import monitoring_pb2 as _monitoring_pb2
 from weir.v1 import nodes_pb2 as _nodes_pb2
@@ -18,12 +19,13 @@ from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Map
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class DryRunRequest(_message.Message):
-    __slots__ = ["add_tables", "admit_many", "admit_operator", "announce_server", "at_index", "cancel_operator", "change_shards", "clear_drain", "configure_node", "copy_tables", "create_changefeed", "create_group", "decide_barrier", "drop_tables", "fence_node", "goodbye", "migrate_changefeed", "pause_changefeed", "pause_group", "pin_dispatcher", "read", "register", "remove_changefeed", "remove_group", "remove_node", "reshard", "resize_group", "resume_changefeed", "resume_group", "schedule_verification", "set_lag_threshold", "set_placement_rules", "set_policy", "start_drain", "update_changefeed", "update_group"]
+    __slots__ = ["add_tables", "admit_many", "admit_operator", "announce_server", "at_index", "cancel_barrier", "cancel_operator", "change_shards", "clear_drain", "configure_node", "copy_tables", "create_changefeed", "create_group", "decide_barrier", "drop_tables", "fence_node", "goodbye", "migrate_changefeed", "pause_changefeed", "pause_group", "pin_dispatcher", "read", "register", "remove_changefeed", "remove_group", "remove_node", "request_barrier", "reshard", "resize_group", "resume_changefeed", "resume_group", "schedule_verification", "set_lag_threshold", "set_placement_rules", "set_policy", "start_drain", "update_changefeed", "update_group"]
     ADD_TABLES_FIELD_NUMBER: _ClassVar[int]
     ADMIT_MANY_FIELD_NUMBER: _ClassVar[int]
     ADMIT_OPERATOR_FIELD_NUMBER: _ClassVar[int]
     ANNOUNCE_SERVER_FIELD_NUMBER: _ClassVar[int]
     AT_INDEX_FIELD_NUMBER: _ClassVar[int]
+    CANCEL_BARRIER_FIELD_NUMBER: _ClassVar[int]
     CANCEL_OPERATOR_FIELD_NUMBER: _ClassVar[int]
     CHANGE_SHARDS_FIELD_NUMBER: _ClassVar[int]
     CLEAR_DRAIN_FIELD_NUMBER: _ClassVar[int]
@@ -44,6 +46,7 @@ class DryRunRequest(_message.Message):
     REMOVE_CHANGEFEED_FIELD_NUMBER: _ClassVar[int]
     REMOVE_GROUP_FIELD_NUMBER: _ClassVar[int]
     REMOVE_NODE_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_BARRIER_FIELD_NUMBER: _ClassVar[int]
     RESHARD_FIELD_NUMBER: _ClassVar[int]
     RESIZE_GROUP_FIELD_NUMBER: _ClassVar[int]
     RESUME_CHANGEFEED_FIELD_NUMBER: _ClassVar[int]
@@ -60,6 +63,7 @@ class DryRunRequest(_message.Message):
     admit_operator: _operators_pb2.AdmitOperatorRequest
     announce_server: _cluster_pb2.AnnounceServerRequest
     at_index: int
+    cancel_barrier: _group_barriers_pb2.CancelBarrierRequest
     cancel_operator: _operators_pb2.CancelOperatorRequest
     change_shards: _groups_pb2.ChangeShardsRequest
     clear_drain: _nodes_pb2.ClearDrainRequest
@@ -80,6 +84,7 @@ class DryRunRequest(_message.Message):
     remove_changefeed: _changefeeds_pb2.RemoveChangefeedRequest
     remove_group: _groups_pb2.RemoveGroupRequest
     remove_node: _scheduling_pb2.RemoveNodeRequest
+    request_barrier: _group_barriers_pb2.RequestBarrierRequest
     reshard: _groups_pb2.ReshardRequest
     resize_group: _groups_pb2.ResizeGroupRequest
     resume_changefeed: _changefeeds_pb2.ResumeChangefeedRequest
@@ -91,7 +96,7 @@ class DryRunRequest(_message.Message):
     start_drain: _nodes_pb2.StartDrainRequest
     update_changefeed: _changefeeds_pb2.UpdateChangefeedRequest
     update_group: _groups_pb2.UpdateGroupRequest
-    def __init__(self, read: _Optional[_Union[_common_pb2.ReadOptions, _Mapping]] = ..., at_index: _Optional[int] = ..., create_changefeed: _Optional[_Union[_changefeeds_pb2.CreateChangefeedRequest, _Mapping]] = ..., update_changefeed: _Optional[_Union[_changefeeds_pb2.UpdateChangefeedRequest, _Mapping]] = ..., pause_changefeed: _Optional[_Union[_changefeeds_pb2.PauseChangefeedRequest, _Mapping]] = ..., resume_changefeed: _Optional[_Union[_changefeeds_pb2.ResumeChangefeedRequest, _Mapping]] = ..., remove_changefeed: _Optional[_Union[_changefeeds_pb2.RemoveChangefeedRequest, _Mapping]] = ..., add_tables: _Optional[_Union[_tables_pb2.AddTablesRequest, _Mapping]] = ..., drop_tables: _Optional[_Union[_tables_pb2.DropTablesRequest, _Mapping]] = ..., admit_operator: _Optional[_Union[_operators_pb2.AdmitOperatorRequest, _Mapping]] = ..., admit_many: _Optional[_Union[_operators_pb2.AdmitManyRequest, _Mapping]] = ..., cancel_operator: _Optional[_Union[_operators_pb2.CancelOperatorRequest, _Mapping]] = ..., decide_barrier: _Optional[_Union[_barriers_pb2.DecideBarrierRequest, _Mapping]] = ..., fence_node: _Optional[_Union[_nodes_pb2.FenceNodeRequest, _Mapping]] = ..., start_drain: _Optional[_Union[_nodes_pb2.StartDrainRequest, _Mapping]] = ..., clear_drain: _Optional[_Union[_nodes_pb2.ClearDrainRequest, _Mapping]] = ..., set_policy: _Optional[_Union[_cluster_pb2.SetPolicyRequest, _Mapping]] = ..., register: _Optional[_Union[_session_pb2.RegisterRequest, _Mapping]] = ..., goodbye: _Optional[_Union[_session_pb2.GoodbyeRequest, _Mapping]] = ..., announce_server: _Optional[_Union[_cluster_pb2.AnnounceServerRequest, _Mapping]] = ..., copy_tables: _Optional[_Union[_tables_pb2.CopyTablesRequest, _Mapping]] = ..., migrate_changefeed: _Optional[_Union[_changefeeds_pb2.MigrateChangefeedRequest, _Mapping]] = ..., schedule_verification: _Optional[_Union[_verifications_pb2.ScheduleVerificationRequest, _Mapping]] = ..., configure_node: _Optional[_Union[_scheduling_pb2.ConfigureNodeRequest, _Mapping]] = ..., remove_node: _Optional[_Union[_scheduling_pb2.RemoveNodeRequest, _Mapping]] = ..., set_placement_rules: _Optional[_Union[_scheduling_pb2.SetPlacementRulesRequest, _Mapping]] = ..., pin_dispatcher: _Optional[_Union[_scheduling_pb2.PinDispatcherRequest, _Mapping]] = ..., create_group: _Optional[_Union[_groups_pb2.CreateGroupRequest, _Mapping]] = ..., update_group: _Optional[_Union[_groups_pb2.UpdateGroupRequest, _Mapping]] = ..., change_shards: _Optional[_Union[_groups_pb2.ChangeShardsRequest, _Mapping]] = ..., pause_group: _Optional[_Union[_groups_pb2.PauseGroupRequest, _Mapping]] = ..., resume_group: _Optional[_Union[_groups_pb2.ResumeGroupRequest, _Mapping]] = ..., remove_group: _Optional[_Union[_groups_pb2.RemoveGroupRequest, _Mapping]] = ..., set_lag_threshold: _Optional[_Union[_monitoring_pb2.SetLagThresholdRequest, _Mapping]] = ..., resize_group: _Optional[_Union[_groups_pb2.ResizeGroupRequest, _Mapping]] = ..., reshard: _Optional[_Union[_groups_pb2.ReshardRequest, _Mapping]] = ...) -> None: ...
+    def __init__(self, read: _Optional[_Union[_common_pb2.ReadOptions, _Mapping]] = ..., at_index: _Optional[int] = ..., create_changefeed: _Optional[_Union[_changefeeds_pb2.CreateChangefeedRequest, _Mapping]] = ..., update_changefeed: _Optional[_Union[_changefeeds_pb2.UpdateChangefeedRequest, _Mapping]] = ..., pause_changefeed: _Optional[_Union[_changefeeds_pb2.PauseChangefeedRequest, _Mapping]] = ..., resume_changefeed: _Optional[_Union[_changefeeds_pb2.ResumeChangefeedRequest, _Mapping]] = ..., remove_changefeed: _Optional[_Union[_changefeeds_pb2.RemoveChangefeedRequest, _Mapping]] = ..., add_tables: _Optional[_Union[_tables_pb2.AddTablesRequest, _Mapping]] = ..., drop_tables: _Optional[_Union[_tables_pb2.DropTablesRequest, _Mapping]] = ..., admit_operator: _Optional[_Union[_operators_pb2.AdmitOperatorRequest, _Mapping]] = ..., admit_many: _Optional[_Union[_operators_pb2.AdmitManyRequest, _Mapping]] = ..., cancel_operator: _Optional[_Union[_operators_pb2.CancelOperatorRequest, _Mapping]] = ..., decide_barrier: _Optional[_Union[_barriers_pb2.DecideBarrierRequest, _Mapping]] = ..., fence_node: _Optional[_Union[_nodes_pb2.FenceNodeRequest, _Mapping]] = ..., start_drain: _Optional[_Union[_nodes_pb2.StartDrainRequest, _Mapping]] = ..., clear_drain: _Optional[_Union[_nodes_pb2.ClearDrainRequest, _Mapping]] = ..., set_policy: _Optional[_Union[_cluster_pb2.SetPolicyRequest, _Mapping]] = ..., register: _Optional[_Union[_session_pb2.RegisterRequest, _Mapping]] = ..., goodbye: _Optional[_Union[_session_pb2.GoodbyeRequest, _Mapping]] = ..., announce_server: _Optional[_Union[_cluster_pb2.AnnounceServerRequest, _Mapping]] = ..., copy_tables: _Optional[_Union[_tables_pb2.CopyTablesRequest, _Mapping]] = ..., migrate_changefeed: _Optional[_Union[_changefeeds_pb2.MigrateChangefeedRequest, _Mapping]] = ..., schedule_verification: _Optional[_Union[_verifications_pb2.ScheduleVerificationRequest, _Mapping]] = ..., configure_node: _Optional[_Union[_scheduling_pb2.ConfigureNodeRequest, _Mapping]] = ..., remove_node: _Optional[_Union[_scheduling_pb2.RemoveNodeRequest, _Mapping]] = ..., set_placement_rules: _Optional[_Union[_scheduling_pb2.SetPlacementRulesRequest, _Mapping]] = ..., pin_dispatcher: _Optional[_Union[_scheduling_pb2.PinDispatcherRequest, _Mapping]] = ..., create_group: _Optional[_Union[_groups_pb2.CreateGroupRequest, _Mapping]] = ..., update_group: _Optional[_Union[_groups_pb2.UpdateGroupRequest, _Mapping]] = ..., change_shards: _Optional[_Union[_groups_pb2.ChangeShardsRequest, _Mapping]] = ..., pause_group: _Optional[_Union[_groups_pb2.PauseGroupRequest, _Mapping]] = ..., resume_group: _Optional[_Union[_groups_pb2.ResumeGroupRequest, _Mapping]] = ..., remove_group: _Optional[_Union[_groups_pb2.RemoveGroupRequest, _Mapping]] = ..., set_lag_threshold: _Optional[_Union[_monitoring_pb2.SetLagThresholdRequest, _Mapping]] = ..., resize_group: _Optional[_Union[_groups_pb2.ResizeGroupRequest, _Mapping]] = ..., reshard: _Optional[_Union[_groups_pb2.ReshardRequest, _Mapping]] = ..., request_barrier: _Optional[_Union[_group_barriers_pb2.RequestBarrierRequest, _Mapping]] = ..., cancel_barrier: _Optional[_Union[_group_barriers_pb2.CancelBarrierRequest, _Mapping]] = ...) -> None: ...
 
 class DryRunResponse(_message.Message):
     __slots__ = ["at_index", "header", "verdict"]

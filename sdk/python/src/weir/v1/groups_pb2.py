@@ -14,10 +14,11 @@ _sym_db = _symbol_database.Default()
 from weir.v1 import changefeeds_pb2 as weir_dot_v1_dot_changefeeds__pb2
 from weir.v1 import common_pb2 as weir_dot_v1_dot_common__pb2
 from weir.v1 import dispatchers_pb2 as weir_dot_v1_dot_dispatchers__pb2
+from weir.v1 import group_barriers_pb2 as weir_dot_v1_dot_group__barriers__pb2
 from weir.v1 import overview_pb2 as weir_dot_v1_dot_overview__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x14weir/v1/groups.proto\x12\x07weir.v1\x1a\x19weir/v1/changefeeds.proto\x1a\x14weir/v1/common.proto\x1a\x19weir/v1/dispatchers.proto\x1a\x16weir/v1/overview.proto\"\xd5\x03\n\x05Group\x12\n\n\x02id\x18\x01 \x01(\x04\x12\x0c\n\x04name\x18\x02 \x01(\t\x12$\n\x06status\x18\x03 \x01(\x0e\x32\x14.weir.v1.GroupStatus\x12\r\n\x05\x63ount\x18\x04 \x01(\r\x12*\n\tplacement\x18\x05 \x01(\x0b\x32\x17.weir.v1.PlacementRules\x12\x12\n\ncreated_at\x18\x06 \x01(\x04\x12\x0e\n\x06shards\x18\x07 \x01(\r\x12\x0f\n\x07running\x18\x08 \x01(\r\x12\x0e\n\x06parked\x18\t \x01(\r\x12\x0f\n\x07workers\x18\n \x01(\r\x12\x0e\n\x06health\x18\x0b \x01(\t\x12\"\n\x08\x63oncerns\x18\x0c \x03(\x0b\x32\x10.weir.v1.Concern\x12\x1d\n\x15max_shards_per_worker\x18\r \x01(\r\x12\x0f\n\x07resized\x18\x0e \x01(\x08\x12\x13\n\x0bresize_left\x18\x0f \x01(\r\x12(\n\x0b\x61uto_resize\x18\x10 \x01(\x0b\x32\x13.weir.v1.AutoResize\x12\x11\n\tprotected\x18\x11 \x01(\x08\x12\x1e\n\x03lag\x18\x12 \x01(\x0b\x32\x11.weir.v1.GroupLag\x12\x12\n\nwatched_by\x18\x13 \x03(\t\x12\x11\n\tunwatched\x18\x14 \x01(\t\";\n\x08GroupLag\x12\x0e\n\x06lag_ms\x18\x01 \x01(\x04\x12\r\n\x05shard\x18\x02 \x01(\t\x12\x10\n\x08limit_ms\x18\x03 \x01(\x04\"Z\n\nAutoResize\x12\x11\n\tmin_count\x18\x01 \x01(\r\x12\x11\n\tmax_count\x18\x02 \x01(\r\x12\x12\n\nsplit_load\x18\x03 \x01(\r\x12\x12\n\nmerge_load\x18\x04 \x01(\r\"\x9c\x01\n\x05Owner\x12\r\n\x05shard\x18\x01 \x01(\t\x12\x0c\n\x04node\x18\x02 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x03 \x01(\t\x12\r\n\x05token\x18\x04 \x01(\x04\x12\x12\n\ndispatcher\x18\x05 \x01(\x04\x12\r\n\x05\x63ount\x18\x06 \x01(\r\x12\x10\n\x08receipts\x18\x07 \x01(\x08\x12!\n\x07vacancy\x18\x08 \x01(\x0b\x32\x10.weir.v1.Vacancy\"D\n\x07Vacancy\x12\x0e\n\x06reason\x18\x01 \x01(\t\x12\x18\n\x10stopping_address\x18\x02 \x01(\t\x12\x0f\n\x07merging\x18\x03 \x01(\x08\"\x85\x03\n\x05Shard\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x12\n\ndispatcher\x18\x02 \x01(\x04\x12\x1d\n\x05phase\x18\x03 \x01(\x0e\x32\x0e.weir.v1.Phase\x12\x0c\n\x04node\x18\x04 \x01(\t\x12\r\n\x05token\x18\x05 \x01(\x04\x12\x10\n\x08\x66\x61ilures\x18\x06 \x01(\r\x12\x0e\n\x06parked\x18\x07 \x01(\x08\x12\x0e\n\x06reason\x18\x08 \x01(\t\x12\x0e\n\x06\x64\x65tail\x18\t \x01(\t\x12\x0c\n\x04load\x18\n \x01(\x04\x12\x0f\n\x07working\x18\x0b \x01(\x08\x12\r\n\x05\x65rror\x18\x0c \x01(\t\x12\x0e\n\x06output\x18\r \x01(\t\x12\x15\n\rsince_unix_ms\x18\x0e \x01(\x03\x12\x1c\n\x14next_attempt_unix_ms\x18\x0f \x01(\x03\x12\x13\n\x0bpinned_node\x18\x10 \x01(\t\x12\r\n\x05\x63ount\x18\x11 \x01(\r\x12\x14\n\x0cpredecessors\x18\x12 \x01(\t\x12\x0f\n\x07\x63ursors\x18\x13 \x01(\t\x12\x13\n\x06lag_ms\x18\x14 \x01(\x04H\x00\x88\x01\x01\x42\t\n\x07_lag_ms\"\xc7\x01\n\x12\x43reateGroupRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\r\n\x05\x63ount\x18\x03 \x01(\r\x12\x0e\n\x06shards\x18\x04 \x03(\t\x12*\n\tplacement\x18\x05 \x01(\x0b\x32\x17.weir.v1.PlacementRules\x12\x1d\n\x15max_shards_per_worker\x18\x06 \x01(\r\x12\x11\n\tprotected\x18\x07 \x01(\x08\"J\n\x13\x43reateGroupResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\n\n\x02id\x18\x02 \x01(\x04\"Z\n\x0fGetGroupRequest\x12\"\n\x04read\x18\x01 \x01(\x0b\x32\x14.weir.v1.ReadOptions\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x15\n\rsettings_only\x18\x03 \x01(\x08\"Z\n\x10GetGroupResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x1d\n\x05group\x18\x02 \x01(\x0b\x32\x0e.weir.v1.Group\"^\n\x11ListGroupsRequest\x12\"\n\x04read\x18\x01 \x01(\x0b\x32\x14.weir.v1.ReadOptions\x12\x11\n\tpage_size\x18\x02 \x01(\r\x12\x12\n\npage_token\x18\x03 \x01(\t\"v\n\x12ListGroupsResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x1e\n\x06groups\x18\x02 \x03(\x0b\x32\x0e.weir.v1.Group\x12\x17\n\x0fnext_page_token\x18\x03 \x01(\t\"\xbf\x01\n\x12UpdateGroupRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12*\n\tplacement\x18\x03 \x01(\x0b\x32\x17.weir.v1.PlacementRules\x12\x15\n\rupdate_fields\x18\x04 \x03(\t\x12\x1d\n\x15max_shards_per_worker\x18\x05 \x01(\r\x12\x11\n\tprotected\x18\x06 \x01(\x08\">\n\x13UpdateGroupResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\"w\n\x13\x43hangeShardsRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\r\n\x05group\x18\x02 \x01(\t\x12\x0b\n\x03\x61\x64\x64\x18\x03 \x03(\t\x12\x0e\n\x06remove\x18\x04 \x03(\t\x12\x0c\n\x04park\x18\x05 \x03(\t\"N\n\x14\x43hangeShardsResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\r\n\x05\x61\x64\x64\x65\x64\x18\x02 \x01(\x04\"\x83\x01\n\x12ResizeGroupRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\r\n\x05\x63ount\x18\x03 \x01(\r\x12(\n\x0b\x61uto_resize\x18\x04 \x01(\x0b\x32\x13.weir.v1.AutoResize\">\n\x13ResizeGroupResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\"\\\n\x0eReshardRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\x13\n\x0b\x64ispatchers\x18\x02 \x03(\x04\x12\r\n\x05\x63ount\x18\x03 \x01(\r\"L\n\x0fReshardResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x10\n\x08operator\x18\x02 \x01(\x04\"I\n\x11PauseGroupRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\"=\n\x12PauseGroupResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\"Z\n\x12ResumeGroupRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0e\n\x06shards\x18\x03 \x03(\t\"P\n\x13ResumeGroupResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x10\n\x08unparked\x18\x02 \x01(\x04\"J\n\x12RemoveGroupRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\">\n\x13RemoveGroupResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\"\x91\x01\n\x11ListShardsRequest\x12\"\n\x04read\x18\x01 \x01(\x0b\x32\x14.weir.v1.ReadOptions\x12\r\n\x05group\x18\x02 \x01(\t\x12\x11\n\tpage_size\x18\x03 \x01(\r\x12\x12\n\npage_token\x18\x04 \x01(\t\x12\x13\n\x0bnot_running\x18\x05 \x01(\x08\x12\r\n\x05shard\x18\x06 \x01(\t\"v\n\x12ListShardsResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x1e\n\x06shards\x18\x02 \x03(\x0b\x32\x0e.weir.v1.Shard\x12\x17\n\x0fnext_page_token\x18\x03 \x01(\t\"o\n\x0fGetOwnerRequest\x12\"\n\x04read\x18\x01 \x01(\x0b\x32\x14.weir.v1.ReadOptions\x12\r\n\x05group\x18\x02 \x01(\t\x12\r\n\x03key\x18\x03 \x01(\tH\x00\x12\x0f\n\x05shard\x18\x04 \x01(\tH\x00\x42\t\n\x07subject\"Z\n\x10GetOwnerResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x1d\n\x05owner\x18\x02 \x01(\x0b\x32\x0e.weir.v1.Owner\"6\n\x12WatchOwnersRequest\x12\r\n\x05group\x18\x01 \x01(\t\x12\x11\n\tresizable\x18\x02 \x01(\x08\"\x9c\x01\n\x13WatchOwnersResponse\x12\x12\n\ngeneration\x18\x01 \x01(\x04\x12\r\n\x05index\x18\x02 \x01(\x04\x12\r\n\x05\x63ount\x18\x03 \x01(\r\x12\x1e\n\x06owners\x18\x04 \x03(\x0b\x32\x0e.weir.v1.Owner\x12\x0f\n\x07removed\x18\x05 \x03(\t\x12\x10\n\x08\x66ragment\x18\x06 \x01(\x08\x12\x10\n\x08snapshot\x18\x07 \x01(\x08*y\n\x0bGroupStatus\x12\x1c\n\x18GROUP_STATUS_UNSPECIFIED\x10\x00\x12\x18\n\x14GROUP_STATUS_RUNNING\x10\x01\x12\x17\n\x13GROUP_STATUS_PAUSED\x10\x02\x12\x19\n\x15GROUP_STATUS_REMOVING\x10\x03\x32\xa8\x07\n\x06Groups\x12H\n\x0b\x43reateGroup\x12\x1b.weir.v1.CreateGroupRequest\x1a\x1c.weir.v1.CreateGroupResponse\x12?\n\x08GetGroup\x12\x18.weir.v1.GetGroupRequest\x1a\x19.weir.v1.GetGroupResponse\x12\x45\n\nListGroups\x12\x1a.weir.v1.ListGroupsRequest\x1a\x1b.weir.v1.ListGroupsResponse\x12H\n\x0bUpdateGroup\x12\x1b.weir.v1.UpdateGroupRequest\x1a\x1c.weir.v1.UpdateGroupResponse\x12K\n\x0c\x43hangeShards\x12\x1c.weir.v1.ChangeShardsRequest\x1a\x1d.weir.v1.ChangeShardsResponse\x12H\n\x0bResizeGroup\x12\x1b.weir.v1.ResizeGroupRequest\x1a\x1c.weir.v1.ResizeGroupResponse\x12<\n\x07Reshard\x12\x17.weir.v1.ReshardRequest\x1a\x18.weir.v1.ReshardResponse\x12\x45\n\nPauseGroup\x12\x1a.weir.v1.PauseGroupRequest\x1a\x1b.weir.v1.PauseGroupResponse\x12H\n\x0bResumeGroup\x12\x1b.weir.v1.ResumeGroupRequest\x1a\x1c.weir.v1.ResumeGroupResponse\x12H\n\x0bRemoveGroup\x12\x1b.weir.v1.RemoveGroupRequest\x1a\x1c.weir.v1.RemoveGroupResponse\x12\x45\n\nListShards\x12\x1a.weir.v1.ListShardsRequest\x1a\x1b.weir.v1.ListShardsResponse\x12?\n\x08GetOwner\x12\x18.weir.v1.GetOwnerRequest\x1a\x19.weir.v1.GetOwnerResponse\x12J\n\x0bWatchOwners\x12\x1b.weir.v1.WatchOwnersRequest\x1a\x1c.weir.v1.WatchOwnersResponse0\x01\x42\x30Z.github.com/weir-project/weir/api/weirv1;weirv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x14weir/v1/groups.proto\x12\x07weir.v1\x1a\x19weir/v1/changefeeds.proto\x1a\x14weir/v1/common.proto\x1a\x19weir/v1/dispatchers.proto\x1a\x1cweir/v1/group_barriers.proto\x1a\x16weir/v1/overview.proto\"\xc4\x04\n\x05Group\x12\n\n\x02id\x18\x01 \x01(\x04\x12\x0c\n\x04name\x18\x02 \x01(\t\x12$\n\x06status\x18\x03 \x01(\x0e\x32\x14.weir.v1.GroupStatus\x12\r\n\x05\x63ount\x18\x04 \x01(\r\x12*\n\tplacement\x18\x05 \x01(\x0b\x32\x17.weir.v1.PlacementRules\x12\x12\n\ncreated_at\x18\x06 \x01(\x04\x12\x0e\n\x06shards\x18\x07 \x01(\r\x12\x0f\n\x07running\x18\x08 \x01(\r\x12\x0e\n\x06parked\x18\t \x01(\r\x12\x0f\n\x07workers\x18\n \x01(\r\x12\x0e\n\x06health\x18\x0b \x01(\t\x12\"\n\x08\x63oncerns\x18\x0c \x03(\x0b\x32\x10.weir.v1.Concern\x12\x1d\n\x15max_shards_per_worker\x18\r \x01(\r\x12\x0f\n\x07resized\x18\x0e \x01(\x08\x12\x13\n\x0bresize_left\x18\x0f \x01(\r\x12(\n\x0b\x61uto_resize\x18\x10 \x01(\x0b\x32\x13.weir.v1.AutoResize\x12\x11\n\tprotected\x18\x11 \x01(\x08\x12\x1e\n\x03lag\x18\x12 \x01(\x0b\x32\x11.weir.v1.GroupLag\x12\x12\n\nwatched_by\x18\x13 \x03(\t\x12\x11\n\tunwatched\x18\x14 \x01(\t\x12&\n\x07\x62\x61rrier\x18\x15 \x01(\x0b\x32\x15.weir.v1.GroupBarrier\x12\x11\n\twatermark\x18\x16 \x01(\x03\x12\x32\n\x10watermark_holder\x18\x17 \x01(\x0b\x32\x18.weir.v1.WatermarkHolder\";\n\x08GroupLag\x12\x0e\n\x06lag_ms\x18\x01 \x01(\x04\x12\r\n\x05shard\x18\x02 \x01(\t\x12\x10\n\x08limit_ms\x18\x03 \x01(\x04\"Z\n\nAutoResize\x12\x11\n\tmin_count\x18\x01 \x01(\r\x12\x11\n\tmax_count\x18\x02 \x01(\r\x12\x12\n\nsplit_load\x18\x03 \x01(\r\x12\x12\n\nmerge_load\x18\x04 \x01(\r\"\x9c\x01\n\x05Owner\x12\r\n\x05shard\x18\x01 \x01(\t\x12\x0c\n\x04node\x18\x02 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x03 \x01(\t\x12\r\n\x05token\x18\x04 \x01(\x04\x12\x12\n\ndispatcher\x18\x05 \x01(\x04\x12\r\n\x05\x63ount\x18\x06 \x01(\r\x12\x10\n\x08receipts\x18\x07 \x01(\x08\x12!\n\x07vacancy\x18\x08 \x01(\x0b\x32\x10.weir.v1.Vacancy\"D\n\x07Vacancy\x12\x0e\n\x06reason\x18\x01 \x01(\t\x12\x18\n\x10stopping_address\x18\x02 \x01(\t\x12\x0f\n\x07merging\x18\x03 \x01(\x08\"\x85\x03\n\x05Shard\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x12\n\ndispatcher\x18\x02 \x01(\x04\x12\x1d\n\x05phase\x18\x03 \x01(\x0e\x32\x0e.weir.v1.Phase\x12\x0c\n\x04node\x18\x04 \x01(\t\x12\r\n\x05token\x18\x05 \x01(\x04\x12\x10\n\x08\x66\x61ilures\x18\x06 \x01(\r\x12\x0e\n\x06parked\x18\x07 \x01(\x08\x12\x0e\n\x06reason\x18\x08 \x01(\t\x12\x0e\n\x06\x64\x65tail\x18\t \x01(\t\x12\x0c\n\x04load\x18\n \x01(\x04\x12\x0f\n\x07working\x18\x0b \x01(\x08\x12\r\n\x05\x65rror\x18\x0c \x01(\t\x12\x0e\n\x06output\x18\r \x01(\t\x12\x15\n\rsince_unix_ms\x18\x0e \x01(\x03\x12\x1c\n\x14next_attempt_unix_ms\x18\x0f \x01(\x03\x12\x13\n\x0bpinned_node\x18\x10 \x01(\t\x12\r\n\x05\x63ount\x18\x11 \x01(\r\x12\x14\n\x0cpredecessors\x18\x12 \x01(\t\x12\x0f\n\x07\x63ursors\x18\x13 \x01(\t\x12\x13\n\x06lag_ms\x18\x14 \x01(\x04H\x00\x88\x01\x01\x42\t\n\x07_lag_ms\"\xc7\x01\n\x12\x43reateGroupRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\r\n\x05\x63ount\x18\x03 \x01(\r\x12\x0e\n\x06shards\x18\x04 \x03(\t\x12*\n\tplacement\x18\x05 \x01(\x0b\x32\x17.weir.v1.PlacementRules\x12\x1d\n\x15max_shards_per_worker\x18\x06 \x01(\r\x12\x11\n\tprotected\x18\x07 \x01(\x08\"J\n\x13\x43reateGroupResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\n\n\x02id\x18\x02 \x01(\x04\"Z\n\x0fGetGroupRequest\x12\"\n\x04read\x18\x01 \x01(\x0b\x32\x14.weir.v1.ReadOptions\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x15\n\rsettings_only\x18\x03 \x01(\x08\"Z\n\x10GetGroupResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x1d\n\x05group\x18\x02 \x01(\x0b\x32\x0e.weir.v1.Group\"^\n\x11ListGroupsRequest\x12\"\n\x04read\x18\x01 \x01(\x0b\x32\x14.weir.v1.ReadOptions\x12\x11\n\tpage_size\x18\x02 \x01(\r\x12\x12\n\npage_token\x18\x03 \x01(\t\"v\n\x12ListGroupsResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x1e\n\x06groups\x18\x02 \x03(\x0b\x32\x0e.weir.v1.Group\x12\x17\n\x0fnext_page_token\x18\x03 \x01(\t\"\xbf\x01\n\x12UpdateGroupRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12*\n\tplacement\x18\x03 \x01(\x0b\x32\x17.weir.v1.PlacementRules\x12\x15\n\rupdate_fields\x18\x04 \x03(\t\x12\x1d\n\x15max_shards_per_worker\x18\x05 \x01(\r\x12\x11\n\tprotected\x18\x06 \x01(\x08\">\n\x13UpdateGroupResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\"w\n\x13\x43hangeShardsRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\r\n\x05group\x18\x02 \x01(\t\x12\x0b\n\x03\x61\x64\x64\x18\x03 \x03(\t\x12\x0e\n\x06remove\x18\x04 \x03(\t\x12\x0c\n\x04park\x18\x05 \x03(\t\"N\n\x14\x43hangeShardsResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\r\n\x05\x61\x64\x64\x65\x64\x18\x02 \x01(\x04\"\x83\x01\n\x12ResizeGroupRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\r\n\x05\x63ount\x18\x03 \x01(\r\x12(\n\x0b\x61uto_resize\x18\x04 \x01(\x0b\x32\x13.weir.v1.AutoResize\">\n\x13ResizeGroupResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\"\\\n\x0eReshardRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\x13\n\x0b\x64ispatchers\x18\x02 \x03(\x04\x12\r\n\x05\x63ount\x18\x03 \x01(\r\"L\n\x0fReshardResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x10\n\x08operator\x18\x02 \x01(\x04\"I\n\x11PauseGroupRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\"=\n\x12PauseGroupResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\"Z\n\x12ResumeGroupRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0e\n\x06shards\x18\x03 \x03(\t\"P\n\x13ResumeGroupResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x10\n\x08unparked\x18\x02 \x01(\x04\"J\n\x12RemoveGroupRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\">\n\x13RemoveGroupResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\"\x91\x01\n\x11ListShardsRequest\x12\"\n\x04read\x18\x01 \x01(\x0b\x32\x14.weir.v1.ReadOptions\x12\r\n\x05group\x18\x02 \x01(\t\x12\x11\n\tpage_size\x18\x03 \x01(\r\x12\x12\n\npage_token\x18\x04 \x01(\t\x12\x13\n\x0bnot_running\x18\x05 \x01(\x08\x12\r\n\x05shard\x18\x06 \x01(\t\"v\n\x12ListShardsResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x1e\n\x06shards\x18\x02 \x03(\x0b\x32\x0e.weir.v1.Shard\x12\x17\n\x0fnext_page_token\x18\x03 \x01(\t\"o\n\x0fGetOwnerRequest\x12\"\n\x04read\x18\x01 \x01(\x0b\x32\x14.weir.v1.ReadOptions\x12\r\n\x05group\x18\x02 \x01(\t\x12\r\n\x03key\x18\x03 \x01(\tH\x00\x12\x0f\n\x05shard\x18\x04 \x01(\tH\x00\x42\t\n\x07subject\"Z\n\x10GetOwnerResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x1d\n\x05owner\x18\x02 \x01(\x0b\x32\x0e.weir.v1.Owner\"6\n\x12WatchOwnersRequest\x12\r\n\x05group\x18\x01 \x01(\t\x12\x11\n\tresizable\x18\x02 \x01(\x08\"\x9c\x01\n\x13WatchOwnersResponse\x12\x12\n\ngeneration\x18\x01 \x01(\x04\x12\r\n\x05index\x18\x02 \x01(\x04\x12\r\n\x05\x63ount\x18\x03 \x01(\r\x12\x1e\n\x06owners\x18\x04 \x03(\x0b\x32\x0e.weir.v1.Owner\x12\x0f\n\x07removed\x18\x05 \x03(\t\x12\x10\n\x08\x66ragment\x18\x06 \x01(\x08\x12\x10\n\x08snapshot\x18\x07 \x01(\x08*y\n\x0bGroupStatus\x12\x1c\n\x18GROUP_STATUS_UNSPECIFIED\x10\x00\x12\x18\n\x14GROUP_STATUS_RUNNING\x10\x01\x12\x17\n\x13GROUP_STATUS_PAUSED\x10\x02\x12\x19\n\x15GROUP_STATUS_REMOVING\x10\x03\x32\xca\n\n\x06Groups\x12H\n\x0b\x43reateGroup\x12\x1b.weir.v1.CreateGroupRequest\x1a\x1c.weir.v1.CreateGroupResponse\x12?\n\x08GetGroup\x12\x18.weir.v1.GetGroupRequest\x1a\x19.weir.v1.GetGroupResponse\x12\x45\n\nListGroups\x12\x1a.weir.v1.ListGroupsRequest\x1a\x1b.weir.v1.ListGroupsResponse\x12H\n\x0bUpdateGroup\x12\x1b.weir.v1.UpdateGroupRequest\x1a\x1c.weir.v1.UpdateGroupResponse\x12K\n\x0c\x43hangeShards\x12\x1c.weir.v1.ChangeShardsRequest\x1a\x1d.weir.v1.ChangeShardsResponse\x12H\n\x0bResizeGroup\x12\x1b.weir.v1.ResizeGroupRequest\x1a\x1c.weir.v1.ResizeGroupResponse\x12<\n\x07Reshard\x12\x17.weir.v1.ReshardRequest\x1a\x18.weir.v1.ReshardResponse\x12\x45\n\nPauseGroup\x12\x1a.weir.v1.PauseGroupRequest\x1a\x1b.weir.v1.PauseGroupResponse\x12H\n\x0bResumeGroup\x12\x1b.weir.v1.ResumeGroupRequest\x1a\x1c.weir.v1.ResumeGroupResponse\x12H\n\x0bRemoveGroup\x12\x1b.weir.v1.RemoveGroupRequest\x1a\x1c.weir.v1.RemoveGroupResponse\x12\x45\n\nListShards\x12\x1a.weir.v1.ListShardsRequest\x1a\x1b.weir.v1.ListShardsResponse\x12?\n\x08GetOwner\x12\x18.weir.v1.GetOwnerRequest\x1a\x19.weir.v1.GetOwnerResponse\x12J\n\x0bWatchOwners\x12\x1b.weir.v1.WatchOwnersRequest\x1a\x1c.weir.v1.WatchOwnersResponse0\x01\x12Q\n\x0eRequestBarrier\x12\x1e.weir.v1.RequestBarrierRequest\x1a\x1f.weir.v1.RequestBarrierResponse\x12T\n\x0fGetGroupBarrier\x12\x1f.weir.v1.GetGroupBarrierRequest\x1a .weir.v1.GetGroupBarrierResponse\x12Z\n\x11ListGroupBarriers\x12!.weir.v1.ListGroupBarriersRequest\x1a\".weir.v1.ListGroupBarriersResponse\x12N\n\rCancelBarrier\x12\x1d.weir.v1.CancelBarrierRequest\x1a\x1e.weir.v1.CancelBarrierResponse\x12K\n\x0cGetWatermark\x12\x1c.weir.v1.GetWatermarkRequest\x1a\x1d.weir.v1.GetWatermarkResponseB0Z.github.com/weir-project/weir/api/weirv1;weirv1b\x06proto3')
 
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, globals())
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'weir.v1.groups_pb2', globals())
@@ -25,72 +26,72 @@ if _descriptor._USE_C_DESCRIPTORS == False:
 
   DESCRIPTOR._options = None
   DESCRIPTOR._serialized_options = b'Z.github.com/weir-project/weir/api/weirv1;weirv1'
-  _GROUPSTATUS._serialized_start=4026
-  _GROUPSTATUS._serialized_end=4147
-  _GROUP._serialized_start=134
-  _GROUP._serialized_end=603
-  _GROUPLAG._serialized_start=605
-  _GROUPLAG._serialized_end=664
-  _AUTORESIZE._serialized_start=666
-  _AUTORESIZE._serialized_end=756
-  _OWNER._serialized_start=759
-  _OWNER._serialized_end=915
-  _VACANCY._serialized_start=917
-  _VACANCY._serialized_end=985
-  _SHARD._serialized_start=988
-  _SHARD._serialized_end=1377
-  _CREATEGROUPREQUEST._serialized_start=1380
-  _CREATEGROUPREQUEST._serialized_end=1579
-  _CREATEGROUPRESPONSE._serialized_start=1581
-  _CREATEGROUPRESPONSE._serialized_end=1655
-  _GETGROUPREQUEST._serialized_start=1657
-  _GETGROUPREQUEST._serialized_end=1747
-  _GETGROUPRESPONSE._serialized_start=1749
-  _GETGROUPRESPONSE._serialized_end=1839
-  _LISTGROUPSREQUEST._serialized_start=1841
-  _LISTGROUPSREQUEST._serialized_end=1935
-  _LISTGROUPSRESPONSE._serialized_start=1937
-  _LISTGROUPSRESPONSE._serialized_end=2055
-  _UPDATEGROUPREQUEST._serialized_start=2058
-  _UPDATEGROUPREQUEST._serialized_end=2249
-  _UPDATEGROUPRESPONSE._serialized_start=2251
-  _UPDATEGROUPRESPONSE._serialized_end=2313
-  _CHANGESHARDSREQUEST._serialized_start=2315
-  _CHANGESHARDSREQUEST._serialized_end=2434
-  _CHANGESHARDSRESPONSE._serialized_start=2436
-  _CHANGESHARDSRESPONSE._serialized_end=2514
-  _RESIZEGROUPREQUEST._serialized_start=2517
-  _RESIZEGROUPREQUEST._serialized_end=2648
-  _RESIZEGROUPRESPONSE._serialized_start=2650
-  _RESIZEGROUPRESPONSE._serialized_end=2712
-  _RESHARDREQUEST._serialized_start=2714
-  _RESHARDREQUEST._serialized_end=2806
-  _RESHARDRESPONSE._serialized_start=2808
-  _RESHARDRESPONSE._serialized_end=2884
-  _PAUSEGROUPREQUEST._serialized_start=2886
-  _PAUSEGROUPREQUEST._serialized_end=2959
-  _PAUSEGROUPRESPONSE._serialized_start=2961
-  _PAUSEGROUPRESPONSE._serialized_end=3022
-  _RESUMEGROUPREQUEST._serialized_start=3024
-  _RESUMEGROUPREQUEST._serialized_end=3114
-  _RESUMEGROUPRESPONSE._serialized_start=3116
-  _RESUMEGROUPRESPONSE._serialized_end=3196
-  _REMOVEGROUPREQUEST._serialized_start=3198
-  _REMOVEGROUPREQUEST._serialized_end=3272
-  _REMOVEGROUPRESPONSE._serialized_start=3274
-  _REMOVEGROUPRESPONSE._serialized_end=3336
-  _LISTSHARDSREQUEST._serialized_start=3339
-  _LISTSHARDSREQUEST._serialized_end=3484
-  _LISTSHARDSRESPONSE._serialized_start=3486
-  _LISTSHARDSRESPONSE._serialized_end=3604
-  _GETOWNERREQUEST._serialized_start=3606
-  _GETOWNERREQUEST._serialized_end=3717
-  _GETOWNERRESPONSE._serialized_start=3719
-  _GETOWNERRESPONSE._serialized_end=3809
-  _WATCHOWNERSREQUEST._serialized_start=3811
-  _WATCHOWNERSREQUEST._serialized_end=3865
-  _WATCHOWNERSRESPONSE._serialized_start=3868
-  _WATCHOWNERSRESPONSE._serialized_end=4024
-  _GROUPS._serialized_start=4150
-  _GROUPS._serialized_end=5086
+  _GROUPSTATUS._serialized_start=4167
+  _GROUPSTATUS._serialized_end=4288
+  _GROUP._serialized_start=164
+  _GROUP._serialized_end=744
+  _GROUPLAG._serialized_start=746
+  _GROUPLAG._serialized_end=805
+  _AUTORESIZE._serialized_start=807
+  _AUTORESIZE._serialized_end=897
+  _OWNER._serialized_start=900
+  _OWNER._serialized_end=1056
+  _VACANCY._serialized_start=1058
+  _VACANCY._serialized_end=1126
+  _SHARD._serialized_start=1129
+  _SHARD._serialized_end=1518
+  _CREATEGROUPREQUEST._serialized_start=1521
+  _CREATEGROUPREQUEST._serialized_end=1720
+  _CREATEGROUPRESPONSE._serialized_start=1722
+  _CREATEGROUPRESPONSE._serialized_end=1796
+  _GETGROUPREQUEST._serialized_start=1798
+  _GETGROUPREQUEST._serialized_end=1888
+  _GETGROUPRESPONSE._serialized_start=1890
+  _GETGROUPRESPONSE._serialized_end=1980
+  _LISTGROUPSREQUEST._serialized_start=1982
+  _LISTGROUPSREQUEST._serialized_end=2076
+  _LISTGROUPSRESPONSE._serialized_start=2078
+  _LISTGROUPSRESPONSE._serialized_end=2196
+  _UPDATEGROUPREQUEST._serialized_start=2199
+  _UPDATEGROUPREQUEST._serialized_end=2390
+  _UPDATEGROUPRESPONSE._serialized_start=2392
+  _UPDATEGROUPRESPONSE._serialized_end=2454
+  _CHANGESHARDSREQUEST._serialized_start=2456
+  _CHANGESHARDSREQUEST._serialized_end=2575
+  _CHANGESHARDSRESPONSE._serialized_start=2577
+  _CHANGESHARDSRESPONSE._serialized_end=2655
+  _RESIZEGROUPREQUEST._serialized_start=2658
+  _RESIZEGROUPREQUEST._serialized_end=2789
+  _RESIZEGROUPRESPONSE._serialized_start=2791
+  _RESIZEGROUPRESPONSE._serialized_end=2853
+  _RESHARDREQUEST._serialized_start=2855
+  _RESHARDREQUEST._serialized_end=2947
+  _RESHARDRESPONSE._serialized_start=2949
+  _RESHARDRESPONSE._serialized_end=3025
+  _PAUSEGROUPREQUEST._serialized_start=3027
+  _PAUSEGROUPREQUEST._serialized_end=3100
+  _PAUSEGROUPRESPONSE._serialized_start=3102
+  _PAUSEGROUPRESPONSE._serialized_end=3163
+  _RESUMEGROUPREQUEST._serialized_start=3165
+  _RESUMEGROUPREQUEST._serialized_end=3255
+  _RESUMEGROUPRESPONSE._serialized_start=3257
+  _RESUMEGROUPRESPONSE._serialized_end=3337
+  _REMOVEGROUPREQUEST._serialized_start=3339
+  _REMOVEGROUPREQUEST._serialized_end=3413
+  _REMOVEGROUPRESPONSE._serialized_start=3415
+  _REMOVEGROUPRESPONSE._serialized_end=3477
+  _LISTSHARDSREQUEST._serialized_start=3480
+  _LISTSHARDSREQUEST._serialized_end=3625
+  _LISTSHARDSRESPONSE._serialized_start=3627
+  _LISTSHARDSRESPONSE._serialized_end=3745
+  _GETOWNERREQUEST._serialized_start=3747
+  _GETOWNERREQUEST._serialized_end=3858
+  _GETOWNERRESPONSE._serialized_start=3860
+  _GETOWNERRESPONSE._serialized_end=3950
+  _WATCHOWNERSREQUEST._serialized_start=3952
+  _WATCHOWNERSREQUEST._serialized_end=4006
+  _WATCHOWNERSRESPONSE._serialized_start=4009
+  _WATCHOWNERSRESPONSE._serialized_end=4165
+  _GROUPS._serialized_start=4291
+  _GROUPS._serialized_end=5645
 # @@protoc_insertion_point(module_scope)

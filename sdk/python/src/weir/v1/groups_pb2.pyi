@@ -1,6 +1,7 @@
 from weir.v1 import changefeeds_pb2 as _changefeeds_pb2
 from weir.v1 import common_pb2 as _common_pb2
 from weir.v1 import dispatchers_pb2 as _dispatchers_pb2
+from weir.v1 import group_barriers_pb2 as _group_barriers_pb2
 from weir.v1 import overview_pb2 as _overview_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
@@ -113,8 +114,9 @@ class GetOwnerResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., owner: _Optional[_Union[Owner, _Mapping]] = ...) -> None: ...
 
 class Group(_message.Message):
-    __slots__ = ["auto_resize", "concerns", "count", "created_at", "health", "id", "lag", "max_shards_per_worker", "name", "parked", "placement", "protected", "resize_left", "resized", "running", "shards", "status", "unwatched", "watched_by", "workers"]
+    __slots__ = ["auto_resize", "barrier", "concerns", "count", "created_at", "health", "id", "lag", "max_shards_per_worker", "name", "parked", "placement", "protected", "resize_left", "resized", "running", "shards", "status", "unwatched", "watched_by", "watermark", "watermark_holder", "workers"]
     AUTO_RESIZE_FIELD_NUMBER: _ClassVar[int]
+    BARRIER_FIELD_NUMBER: _ClassVar[int]
     CONCERNS_FIELD_NUMBER: _ClassVar[int]
     COUNT_FIELD_NUMBER: _ClassVar[int]
     CREATED_AT_FIELD_NUMBER: _ClassVar[int]
@@ -133,8 +135,11 @@ class Group(_message.Message):
     STATUS_FIELD_NUMBER: _ClassVar[int]
     UNWATCHED_FIELD_NUMBER: _ClassVar[int]
     WATCHED_BY_FIELD_NUMBER: _ClassVar[int]
+    WATERMARK_FIELD_NUMBER: _ClassVar[int]
+    WATERMARK_HOLDER_FIELD_NUMBER: _ClassVar[int]
     WORKERS_FIELD_NUMBER: _ClassVar[int]
     auto_resize: AutoResize
+    barrier: _group_barriers_pb2.GroupBarrier
     concerns: _containers.RepeatedCompositeFieldContainer[_overview_pb2.Concern]
     count: int
     created_at: int
@@ -153,8 +158,10 @@ class Group(_message.Message):
     status: GroupStatus
     unwatched: str
     watched_by: _containers.RepeatedScalarFieldContainer[str]
+    watermark: int
+    watermark_holder: _group_barriers_pb2.WatermarkHolder
     workers: int
-    def __init__(self, id: _Optional[int] = ..., name: _Optional[str] = ..., status: _Optional[_Union[GroupStatus, str]] = ..., count: _Optional[int] = ..., placement: _Optional[_Union[_changefeeds_pb2.PlacementRules, _Mapping]] = ..., created_at: _Optional[int] = ..., shards: _Optional[int] = ..., running: _Optional[int] = ..., parked: _Optional[int] = ..., workers: _Optional[int] = ..., health: _Optional[str] = ..., concerns: _Optional[_Iterable[_Union[_overview_pb2.Concern, _Mapping]]] = ..., max_shards_per_worker: _Optional[int] = ..., resized: bool = ..., resize_left: _Optional[int] = ..., auto_resize: _Optional[_Union[AutoResize, _Mapping]] = ..., protected: bool = ..., lag: _Optional[_Union[GroupLag, _Mapping]] = ..., watched_by: _Optional[_Iterable[str]] = ..., unwatched: _Optional[str] = ...) -> None: ...
+    def __init__(self, id: _Optional[int] = ..., name: _Optional[str] = ..., status: _Optional[_Union[GroupStatus, str]] = ..., count: _Optional[int] = ..., placement: _Optional[_Union[_changefeeds_pb2.PlacementRules, _Mapping]] = ..., created_at: _Optional[int] = ..., shards: _Optional[int] = ..., running: _Optional[int] = ..., parked: _Optional[int] = ..., workers: _Optional[int] = ..., health: _Optional[str] = ..., concerns: _Optional[_Iterable[_Union[_overview_pb2.Concern, _Mapping]]] = ..., max_shards_per_worker: _Optional[int] = ..., resized: bool = ..., resize_left: _Optional[int] = ..., auto_resize: _Optional[_Union[AutoResize, _Mapping]] = ..., protected: bool = ..., lag: _Optional[_Union[GroupLag, _Mapping]] = ..., watched_by: _Optional[_Iterable[str]] = ..., unwatched: _Optional[str] = ..., barrier: _Optional[_Union[_group_barriers_pb2.GroupBarrier, _Mapping]] = ..., watermark: _Optional[int] = ..., watermark_holder: _Optional[_Union[_group_barriers_pb2.WatermarkHolder, _Mapping]] = ...) -> None: ...
 
 class GroupLag(_message.Message):
     __slots__ = ["lag_ms", "limit_ms", "shard"]

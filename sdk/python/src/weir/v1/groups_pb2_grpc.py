@@ -2,6 +2,7 @@
 """Client and server classes corresponding to protobuf-defined services."""
 import grpc
 
+from weir.v1 import group_barriers_pb2 as weir_dot_v1_dot_group__barriers__pb2
 from weir.v1 import groups_pb2 as weir_dot_v1_dot_groups__pb2
 
 
@@ -80,6 +81,31 @@ class GroupsStub(object):
                 '/weir.v1.Groups/WatchOwners',
                 request_serializer=weir_dot_v1_dot_groups__pb2.WatchOwnersRequest.SerializeToString,
                 response_deserializer=weir_dot_v1_dot_groups__pb2.WatchOwnersResponse.FromString,
+                )
+        self.RequestBarrier = channel.unary_unary(
+                '/weir.v1.Groups/RequestBarrier',
+                request_serializer=weir_dot_v1_dot_group__barriers__pb2.RequestBarrierRequest.SerializeToString,
+                response_deserializer=weir_dot_v1_dot_group__barriers__pb2.RequestBarrierResponse.FromString,
+                )
+        self.GetGroupBarrier = channel.unary_unary(
+                '/weir.v1.Groups/GetGroupBarrier',
+                request_serializer=weir_dot_v1_dot_group__barriers__pb2.GetGroupBarrierRequest.SerializeToString,
+                response_deserializer=weir_dot_v1_dot_group__barriers__pb2.GetGroupBarrierResponse.FromString,
+                )
+        self.ListGroupBarriers = channel.unary_unary(
+                '/weir.v1.Groups/ListGroupBarriers',
+                request_serializer=weir_dot_v1_dot_group__barriers__pb2.ListGroupBarriersRequest.SerializeToString,
+                response_deserializer=weir_dot_v1_dot_group__barriers__pb2.ListGroupBarriersResponse.FromString,
+                )
+        self.CancelBarrier = channel.unary_unary(
+                '/weir.v1.Groups/CancelBarrier',
+                request_serializer=weir_dot_v1_dot_group__barriers__pb2.CancelBarrierRequest.SerializeToString,
+                response_deserializer=weir_dot_v1_dot_group__barriers__pb2.CancelBarrierResponse.FromString,
+                )
+        self.GetWatermark = channel.unary_unary(
+                '/weir.v1.Groups/GetWatermark',
+                request_serializer=weir_dot_v1_dot_group__barriers__pb2.GetWatermarkRequest.SerializeToString,
+                response_deserializer=weir_dot_v1_dot_group__barriers__pb2.GetWatermarkResponse.FromString,
                 )
 
 
@@ -181,6 +207,41 @@ class GroupsServicer(object):
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def RequestBarrier(self, request, context):
+        """RequestBarrier opens a barrier, at which each shard arrives at its next clean point. It does not wait for that.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def GetGroupBarrier(self, request, context):
+        """GetGroupBarrier returns a barrier, and can wait for its end.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ListGroupBarriers(self, request, context):
+        """ListGroupBarriers lists a group's recent barriers.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def CancelBarrier(self, request, context):
+        """CancelBarrier ends a barrier without its action, so that the shards continue.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def GetWatermark(self, request, context):
+        """GetWatermark returns the lowest of the numbers that a group's shards have reported, and can wait for it to rise.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_GroupsServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -248,6 +309,31 @@ def add_GroupsServicer_to_server(servicer, server):
                     servicer.WatchOwners,
                     request_deserializer=weir_dot_v1_dot_groups__pb2.WatchOwnersRequest.FromString,
                     response_serializer=weir_dot_v1_dot_groups__pb2.WatchOwnersResponse.SerializeToString,
+            ),
+            'RequestBarrier': grpc.unary_unary_rpc_method_handler(
+                    servicer.RequestBarrier,
+                    request_deserializer=weir_dot_v1_dot_group__barriers__pb2.RequestBarrierRequest.FromString,
+                    response_serializer=weir_dot_v1_dot_group__barriers__pb2.RequestBarrierResponse.SerializeToString,
+            ),
+            'GetGroupBarrier': grpc.unary_unary_rpc_method_handler(
+                    servicer.GetGroupBarrier,
+                    request_deserializer=weir_dot_v1_dot_group__barriers__pb2.GetGroupBarrierRequest.FromString,
+                    response_serializer=weir_dot_v1_dot_group__barriers__pb2.GetGroupBarrierResponse.SerializeToString,
+            ),
+            'ListGroupBarriers': grpc.unary_unary_rpc_method_handler(
+                    servicer.ListGroupBarriers,
+                    request_deserializer=weir_dot_v1_dot_group__barriers__pb2.ListGroupBarriersRequest.FromString,
+                    response_serializer=weir_dot_v1_dot_group__barriers__pb2.ListGroupBarriersResponse.SerializeToString,
+            ),
+            'CancelBarrier': grpc.unary_unary_rpc_method_handler(
+                    servicer.CancelBarrier,
+                    request_deserializer=weir_dot_v1_dot_group__barriers__pb2.CancelBarrierRequest.FromString,
+                    response_serializer=weir_dot_v1_dot_group__barriers__pb2.CancelBarrierResponse.SerializeToString,
+            ),
+            'GetWatermark': grpc.unary_unary_rpc_method_handler(
+                    servicer.GetWatermark,
+                    request_deserializer=weir_dot_v1_dot_group__barriers__pb2.GetWatermarkRequest.FromString,
+                    response_serializer=weir_dot_v1_dot_group__barriers__pb2.GetWatermarkResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -479,5 +565,90 @@ class Groups(object):
         return grpc.experimental.unary_stream(request, target, '/weir.v1.Groups/WatchOwners',
             weir_dot_v1_dot_groups__pb2.WatchOwnersRequest.SerializeToString,
             weir_dot_v1_dot_groups__pb2.WatchOwnersResponse.FromString,
+            options, channel_credentials,
+            insecure, call_credentials, compression, wait_for_ready, timeout, metadata)
+
+    @staticmethod
+    def RequestBarrier(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(request, target, '/weir.v1.Groups/RequestBarrier',
+            weir_dot_v1_dot_group__barriers__pb2.RequestBarrierRequest.SerializeToString,
+            weir_dot_v1_dot_group__barriers__pb2.RequestBarrierResponse.FromString,
+            options, channel_credentials,
+            insecure, call_credentials, compression, wait_for_ready, timeout, metadata)
+
+    @staticmethod
+    def GetGroupBarrier(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(request, target, '/weir.v1.Groups/GetGroupBarrier',
+            weir_dot_v1_dot_group__barriers__pb2.GetGroupBarrierRequest.SerializeToString,
+            weir_dot_v1_dot_group__barriers__pb2.GetGroupBarrierResponse.FromString,
+            options, channel_credentials,
+            insecure, call_credentials, compression, wait_for_ready, timeout, metadata)
+
+    @staticmethod
+    def ListGroupBarriers(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(request, target, '/weir.v1.Groups/ListGroupBarriers',
+            weir_dot_v1_dot_group__barriers__pb2.ListGroupBarriersRequest.SerializeToString,
+            weir_dot_v1_dot_group__barriers__pb2.ListGroupBarriersResponse.FromString,
+            options, channel_credentials,
+            insecure, call_credentials, compression, wait_for_ready, timeout, metadata)
+
+    @staticmethod
+    def CancelBarrier(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(request, target, '/weir.v1.Groups/CancelBarrier',
+            weir_dot_v1_dot_group__barriers__pb2.CancelBarrierRequest.SerializeToString,
+            weir_dot_v1_dot_group__barriers__pb2.CancelBarrierResponse.FromString,
+            options, channel_credentials,
+            insecure, call_credentials, compression, wait_for_ready, timeout, metadata)
+
+    @staticmethod
+    def GetWatermark(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(request, target, '/weir.v1.Groups/GetWatermark',
+            weir_dot_v1_dot_group__barriers__pb2.GetWatermarkRequest.SerializeToString,
+            weir_dot_v1_dot_group__barriers__pb2.GetWatermarkResponse.FromString,
             options, channel_credentials,
             insecure, call_credentials, compression, wait_for_ready, timeout, metadata)

@@ -1,0 +1,112 @@
+package server
+
+import (
+	"context"
+
+	"github.com/weir-project/weir/api/internal/render"
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/rpc/apierror"
+)
+
+// RequestBarrier implements weir.v1.
+func (s *Server) RequestBarrier(ctx context.Context, req *weirv1.RequestBarrierRequest) (*weirv1.RequestBarrierResponse, error) {
+	v, err := s.mutate(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	barrier := s.barrierOfVerdict(ctx, v)
+	barrier.EndedBeforeRequest = v.Facts.Detail == fsm.BarrierEnded.String()
+	return &weirv1.RequestBarrierResponse{Header: s.verdictHeader(v), Barrier: barrier}, nil
+}
+
+// CancelBarrier implements weir.v1.
+func (s *Server) CancelBarrier(ctx context.Context, req *weirv1.CancelBarrierRequest) (*weirv1.CancelBarrierResponse, error) {
+	v, err := s.mutate(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	return &weirv1.CancelBarrierResponse{Header: s.verdictHeader(v), Barrier: s.barrierOfVerdict(ctx, v)}, nil
+}
+
+// barrierOfVerdict cannot fail, because the request has been applied.
+func (s *Server) barrierOfVerdict(ctx context.Context, v fsm.Verdict) *weirv1.GroupBarrier {
+	f := v.Facts
+	if view, ok := s.host.Applied(); ok {
+		if b, known := view.GroupBarrier(fsm.BarrierKey{Changefeed: f.ChangefeedID, Run: f.Run, At: f.At}); known {
+			out := render.GroupBarrier(view, f.Changefeed, b, s.config.Wall())
+			render.AddArrivals(out, view, b, seesTextOf(ctx)(f.Changefeed))
+			return out
+		}
+	}
+	return &weirv1.GroupBarrier{Group: f.Changefeed, Name: f.BarrierName(), Number: f.At.TS}
+}
+
+// GetGroupBarrier implements weir.v1.
+func (s *Server) GetGroupBarrier(ctx context.Context, req *weirv1.GetGroupBarrierRequest) (*weirv1.GetGroupBarrierResponse, error) {
+	if err := fsm.CheckBarrierName(req.GetName()); err != nil {
+		return nil, apierror.Malformed("name", "is not valid: "+err.Error())
+	}
+	var b fsm.Barrier
+	number, known := req.GetNumber(), false
+	view, header, group, err := s.awaitGroup(ctx, req, func(view *fsm.View, group *fsm.Changefeed) bool {
+		b, known = findGroupBarrier(view, group, req.GetName(), number)
+		if known {
+			number = b.Key.At.TS // a shard may reopen a canceled barrier at once, which must not hide its end
+		}
+		return b.Status == fsm.BarrierEnded || (!known && number != 0)
+	})
+	switch {
+	case err != nil:
+		return nil, err
+	case !known && (req.GetWaitMs() == 0 || number != 0):
+		return nil, apierror.RejectedAt(fsm.UnknownBarrier, fsm.Facts{Changefeed: group.Name, Limit: req.GetName()}, view.Meta().Index)
+	case !known:
+		return &weirv1.GetGroupBarrierResponse{Header: header}, nil
+	}
+	done, err := s.accountOf(ctx).Query(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	out := s.renderGroupBarrier(view, group, b)
+	render.AddArrivals(out, view, b, seesTextOf(ctx)(group.Name))
+	return &weirv1.GetGroupBarrierResponse{Header: header, Barrier: out}, nil
+}
+
+func findGroupBarrier(view *fsm.View, group *fsm.Changefeed, name string, number uint64) (fsm.Barrier, bool) {
+	if number == 0 {
+		return view.GroupBarrierNamed(group, name)
+	}
+	if b, _ := view.GroupBarrier(group.BarrierKey(number)); b.Name == name {
+		return b, true
+	}
+	return fsm.Barrier{}, false
+}
+
+// ListGroupBarriers implements weir.v1.
+func (s *Server) ListGroupBarriers(ctx context.Context, req *weirv1.ListGroupBarriersRequest) (*weirv1.ListGroupBarriersResponse, error) {
+	view, header, done, err := s.viewInTurn(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	group, ok := view.Group(req.GetGroup())
+	if !ok {
+		return nil, apierror.UnknownGroup(view, req.GetGroup())
+	}
+	resp := &weirv1.ListGroupBarriersResponse{Header: header}
+	for b := range view.GroupBarriers(&group) {
+		resp.Barriers = append(resp.Barriers, s.renderGroupBarrier(view, group, b))
+	}
+	return resp, nil
+}
+
+// renderGroupBarrier leaves out the arrivals.
+func (s *Server) renderGroupBarrier(view *fsm.View, group fsm.Changefeed, b fsm.Barrier) *weirv1.GroupBarrier {
+	out := render.GroupBarrier(view, group.Name, b, s.config.Wall())
+	if b.Status != fsm.BarrierEnded {
+		render.AddBarrierWait(out, s.groupEvaluator(view, group).WaitOf(b))
+	}
+	return out
+}

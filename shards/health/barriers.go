@@ -1,0 +1,200 @@
+package health
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/advice"
+)
+
+// The reason codes about barriers. Workers report the last two as stalls.
+const (
+	ReasonBarrierWaiting      = "BARRIER_WAITING"
+	ReasonBarrierTimedOut     = "BARRIER_TIMED_OUT"
+	ReasonBarrierActionFailed = "BARRIER_ACTION_FAILED"
+	ReasonBarrierBlocked      = "BARRIER_BLOCKED"
+)
+
+const (
+	// MissingShown bounds BarrierWait.Missing.
+	MissingShown = 16
+	// A barrier is brief, and no concern, for briefBarrierMS or a quarter of its deadline, whichever is less.
+	briefBarrierMS = 10_000
+	// timedOutMS is how long a barrier that has missed its deadline is reported, unless another ends meanwhile.
+	timedOutMS = 300_000
+)
+
+// Missing is a shard that has not arrived at a barrier. Its fields are those of weir.v1.MissingShard.
+type Missing struct {
+	Shard, Node, Why, Reason, Detail string
+	// works means that nothing is wrong with the shard itself.
+	works bool
+}
+
+// Actor is the shard that runs a barrier's action. Its fields are those of weir.v1.BarrierActor.
+type Actor struct {
+	Shard, Node, Failure string
+	RunningMS            uint64
+}
+
+// BarrierWait says why a barrier is still open.
+type BarrierWait struct {
+	Missing []Missing
+	Actor   *Actor
+	// For completes the sentence "It waits for".
+	For string
+}
+
+// WaitOf explains the group's open barrier. It may read every shard.
+func (e *Evaluator) WaitOf(b fsm.Barrier) BarrierWait {
+	members, behind, _ := e.View.BarrierProgress(b.Key)
+	switch {
+	case b.Status == fsm.BarrierInWriting:
+		return e.waitForAction(b)
+	case e.group.Status != fsm.ChangefeedRunning:
+		return BarrierWait{For: "the group to be resumed"}
+	case b.Begun() || behind == 0:
+		return BarrierWait{For: "a worker that has the action to own a shard"}
+	}
+	w := BarrierWait{Missing: e.missingShards(b), For: fmt.Sprintf("%d of %d shards to arrive", behind, members)}
+	if len(w.Missing) > 0 {
+		w.For += fmt.Sprintf("; the first is shard %s: %s", w.Missing[0].Shard, w.Missing[0].Detail)
+	}
+	return w
+}
+
+func (e *Evaluator) waitForAction(b fsm.Barrier) BarrierWait {
+	row, _ := e.View.Dispatcher(b.Writer)
+	t, _ := e.View.Table(row.Table)
+	node, _ := e.View.NodeOf(b.WriterIncarnation)
+	actor := &Actor{Shard: t.Name, Node: string(node.Name), RunningMS: e.meta.TimeMS - b.GrantedMS}
+	if report := e.reportOf(row); report.StallReason == ReasonBarrierActionFailed {
+		actor.Failure = cmp.Or(report.StallDetail, report.StallReason)
+	}
+	where := fmt.Sprintf("shard %s on worker %s", t.Name, node.Name)
+	w := BarrierWait{Actor: actor, For: fmt.Sprintf("its action, which has been running in %s for %s", where, seconds(actor.RunningMS))}
+	switch {
+	case b.Canceling:
+		w.For = where + " to stop, since its action is being canceled"
+	case !e.heard(node.Incarnation):
+		w.For = "its action in " + where + ", which the leader does not hear; another shard takes over if its lease expires"
+	case actor.Failure != "":
+		w.For = "its action, which is being retried in " + where + ": " + actor.Failure
+	}
+	return w
+}
+
+func seconds(ms uint64) time.Duration {
+	return (time.Duration(ms) * time.Millisecond).Round(time.Second)
+}
+
+// missingShards puts the shards with a problem first, because many healthy ones may merely be slower to arrive.
+func (e *Evaluator) missingShards(b fsm.Barrier) []Missing {
+	var troubled, working []Missing
+	for row := range e.View.BarrierMissing(b) {
+		if len(working) == MissingShown && e.Working(row) {
+			continue
+		}
+		if m := e.missing(b, row); !m.works {
+			troubled = append(troubled, m)
+		} else if len(working) < MissingShown {
+			working = append(working, m)
+		}
+		if len(troubled) == MissingShown {
+			break
+		}
+	}
+	all := slices.Concat(troubled, working)
+	return all[:min(len(all), MissingShown)]
+}
+
+func (e *Evaluator) missing(b fsm.Barrier, row fsm.Dispatcher) Missing {
+	t, _ := e.View.Table(row.Table)
+	node, _ := e.View.NodeOf(row.Incarnation)
+	m, report := Missing{Shard: t.Name, Node: string(node.Name)}, e.reportOf(row)
+	switch {
+	case row.Phase == fsm.Absent:
+		m.Why, m.Detail = "no_owner", "it has no owner"
+	case !e.heard(row.Incarnation):
+		m.Why, m.Detail = "worker_not_heard", "the leader does not hear its worker "+m.Node
+	case report.Stalled():
+		m.Why, m.Reason = "stalled", report.StallReason
+		m.Detail = joinPresent("it is stalled on "+m.Node, m.Reason, fsm.DisplayText(report.StallDetail))
+		return m
+	case row.Phase == fsm.Starting:
+		m.Why, m.Detail = "starting", "it is starting on "+m.Node
+	case row.Phase != fsm.Running:
+		m.Why, m.Detail = "stopping", "it is stopping on "+m.Node
+	case b.Requested():
+		m.Why, m.Detail, m.works = "not_arrived", "it runs on "+m.Node+", but its handler has not arrived", true
+	default:
+		m.Why, m.Detail, m.works = "not_found", "it runs on "+m.Node+", but has not found the barrier in its stream yet", true
+	}
+	if reason, detail := Failure(e.View, t, row); reason != "" {
+		m.Reason, m.Detail, m.works = reason, m.Detail+", and has failed with "+joinPresent(reason, detail), false
+	}
+	return m
+}
+
+// barrierProblems reports a barrier that keeps the shards waiting, or else one that has just missed its deadline.
+func (e *Evaluator) barrierProblems() []problem {
+	for b := range e.View.GroupBarriers(&e.group) {
+		if b.Status == fsm.BarrierEnded {
+			return e.timedOutBarrier(b)
+		}
+		if f, found := e.waitingBarrier(b); found {
+			return []problem{{f, neverByAge}}
+		}
+	}
+	return nil
+}
+
+func (e *Evaluator) waitingBarrier(b fsm.Barrier) (Finding, bool) {
+	openMS := e.meta.TimeMS - b.OpenedMS
+	isBrief := openMS < min(briefBarrierMS, (b.DeadlineMS-b.OpenedMS)/4)
+	if isBrief && !b.Begun() {
+		return Finding{}, false
+	}
+	w, arguments := e.WaitOf(b), fsm.GroupArguments(e.group.Name, b.Name)
+	f := Finding{
+		Reason: ReasonBarrierWaiting, SinceMS: b.OpenedMS, NeedsAction: openMS >= longPatienceMS,
+		Summary: fmt.Sprintf("The shards of group %s wait at barrier %s.", e.group.Name, b.Name),
+		Cause:   advice.Sentence("it waits for " + w.For), Detail: fmt.Sprintf("barrier %s waits for %s", b.Name, w.For),
+		Command: "weir group get " + e.group.Name,
+	}
+	force := "To give it up, run: weir group barrier --cancel --force " + arguments
+	switch {
+	case w.Actor != nil && w.Actor.Failure != "":
+		f.Reason, f.NeedsAction, f.Shard = ReasonBarrierActionFailed, true, w.Actor.Shard
+		f.NextStep = "Correct that error; the action is retried meanwhile. " + force
+		return f, true
+	case w.Actor != nil:
+		f.Shard, f.NextStep = w.Actor.Shard, "Read that worker's log. No deadline ends an action. "+force
+	case b.Begun():
+		f.NeedsAction = f.NeedsAction || e.meta.TimeMS-b.GrantedMS >= patienceMS
+		f.NextStep = "Start a worker that has the action. " + force
+	case len(w.Missing) == 0:
+		f.NextStep = "Move a shard to a worker that has the action, or finish deploying the release that has it."
+	default:
+		f.Shard = w.Missing[0].Shard
+		f.NextStep = fmt.Sprintf("Find out what keeps that shard. The barrier is canceled after %s, or by: weir group barrier --cancel %s",
+			seconds(b.DeadlineMS-b.OpenedMS), arguments)
+	}
+	return f, !isBrief
+}
+
+func (e *Evaluator) timedOutBarrier(b fsm.Barrier) []problem {
+	timedOut := b.Result == fsm.BarrierVoid && !b.Begun() && b.EndedMS >= b.DeadlineMS
+	if !timedOut || e.meta.TimeMS-b.EndedMS >= timedOutMS {
+		return nil
+	}
+	return []problem{{Finding{
+		Reason: ReasonBarrierTimedOut, SinceMS: b.EndedMS, Summary: fmt.Sprintf("Barrier %s of group %s was canceled.", b.Name, e.group.Name),
+		Cause: advice.Sentence(b.Notes), Detail: fmt.Sprintf("barrier %s was canceled: %s", b.Name, b.Notes),
+		NextStep: "Check that every handler arrives at barriers, or allow a longer deadline. This report ends with the next barrier.",
+		Command:  "weir group barriers " + e.group.Name,
+	}, neverByAge}}
+}
