@@ -78,6 +78,9 @@ type program struct {
 	ShardFailsafe struct {
 		Time time.Duration `help:"How long to inject faults. Default: 30m, or one round with --short."`
 	} `cmd:"" help:"Run shard-resize in failsafe mode, with outages of the cluster and failovers of PostgreSQL (as root)."`
+	ShardBarriers struct {
+		Time time.Duration `help:"How long to inject faults. Default: 30m, or two small rounds with --short."`
+	} `cmd:"" help:"Publish checkpoints with a group's barriers, under faults and resizes (as root)."`
 	BadWorker struct {
 		Time time.Duration `help:"Duration of the misbehavior. Default: 10m, or 30s with --short."`
 	} `cmd:"" help:"Run a worker that floods the servers beside a healthy group and an administrator (as root)."`
@@ -107,7 +110,7 @@ func start(args []string) int {
 	if r := &p.Run; command == "run" && run.Scripted(r.Workload) && len(r.Faults)+len(r.Require) == 0 && !r.Aged {
 		command = r.Workload
 	}
-	if slices.Contains([]string{"run", "list", caseCommand, "shard-faults", "shard-resize", "shard-failsafe", "bad-worker"}, command) {
+	if slices.Contains([]string{"run", "list", caseCommand, "bad-worker"}, command) || strings.HasPrefix(command, "shard-") {
 		if code, done := isolate(); done {
 			return code
 		}
@@ -117,7 +120,7 @@ func start(args []string) int {
 	options := &run.Options{
 		Seed: p.Seed, Short: p.Short, Binary: p.Binary, Dir: p.Dir, Keep: p.Keep, Out: os.Stdout,
 		Trials: p.Failover.Trials, Postgres: p.PgE2e.Postgres, Kept: page, Plaintext: p.Plaintext,
-		Time: max(p.PgE2e.Time, p.ShardFaults.Time, p.ShardResize.Time, p.ShardFailsafe.Time, p.BadWorker.Time),
+		Time: max(p.PgE2e.Time, p.ShardFaults.Time, p.ShardResize.Time, p.ShardFailsafe.Time, p.ShardBarriers.Time, p.BadWorker.Time),
 	}
 	err = p.perform(ctx, command, options)
 	switch {
@@ -167,7 +170,7 @@ func (p *program) perform(ctx context.Context, command string, options *run.Opti
 	named := map[string]func(context.Context, *run.Options) error{
 		"admit-race": run.AdmitRace, "failover": run.Failover, "pg-e2e": run.Postgres, "replay": run.Replay,
 		"fence-faults": run.FenceFaults, "lockout": run.Lockout, "shard-faults": run.ShardFaults, "bad-worker": run.BadWorker,
-		"shard-resize": run.ShardResize, "shard-failsafe": run.ShardFailsafe,
+		"shard-resize": run.ShardResize, "shard-failsafe": run.ShardFailsafe, "shard-barriers": run.ShardBarriers,
 	}
 	execute, known := named[command]
 	switch {

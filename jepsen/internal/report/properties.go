@@ -35,6 +35,9 @@ func Properties() map[string]string {
 		"the cursor handles each committed event once":       "Each committed event is handled in one committed transaction, and no other event is.",
 		"a successor shuts out earlier owners":               "No earlier owner passes Check, nor commits unless a failover has lost the successor's claim.",
 		"work continues without the cluster":                 "In failsafe mode, an owner that commits during an outage does so until its end.",
+		"checkpoints equal the store":                        "A checkpoint has one offset for each key, which the store had when the action read it and committed.",
+		"each completed barrier is published once":           "It has one checkpoint, with the values that its client got. A canceled barrier has none.",
+		"the watermark never goes back or passes a shard":    "A group's watermark only rises, and every key has reached it in the store.",
 		"faults take effect":                                 "Killed processes exit, and partitioned agents stop writing within a lease.",
 		"state hashes match":                                 "The hash at a log index is the same on all servers and across restarts.",
 	}

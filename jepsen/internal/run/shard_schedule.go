@@ -29,6 +29,10 @@ func (u *shardSetup) slowestRound() time.Duration {
 }
 
 func (f *shardFaults) inject(ctx context.Context, faults *fault.Scheduler) error {
+	if f.barriers {
+		f.injectAtBarriers(ctx, faults)
+		return nil
+	}
 	if f.unfenced {
 		f.injectUntilStale(ctx, faults)
 		return nil

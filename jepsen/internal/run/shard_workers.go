@@ -40,6 +40,8 @@ type shardSetup struct {
 	failsafe bool
 	// consumes adds a cursor; see shard_cursor.go.
 	consumes bool
+	// barriers adds checkpoints and a watermark; see shard_barriers.go.
+	barriers bool
 	// unfenced selects the second kind of control run; see shard_unfenced.go.
 	unfenced bool
 }
@@ -56,6 +58,11 @@ var (
 		name: "shard-resize", keys: outboxKeys, resizes: true,
 		does:   "Go workers relay an outbox in PostgreSQL while their group is resized, through faults and a restore",
 		kindOf: map[string]workerKind{"n1": goWorker, "n2": goWorker, "n3": goWorker, "n4": goWorker, "n5": goWorker, "n6": goWorker},
+	}
+	checkpointedOutbox = &shardSetup{
+		name: "shard-barriers", keys: outboxKeys, resizes: true, barriers: true,
+		does:   "the workers of shard-resize arrive at barriers, publish checkpoints and advance a watermark, through faults and resizes",
+		kindOf: map[string]workerKind{"n1": goWorker, "n2": goWorker, "n3": goWorker, "n4": goWorker},
 	}
 	failsafeOutbox = &shardSetup{
 		name: "shard-failsafe", keys: outboxKeys, resizes: true, failsafe: true,
@@ -92,6 +99,9 @@ func (u *shardSetup) installWorkers(ctx context.Context, o *Options, cfg *cluste
 	}
 	if u.consumes {
 		flags = append(flags, "--consume")
+	}
+	if u.barriers {
+		flags = append(flags, "--barriers")
 	}
 	if u.unfenced {
 		tags = "weirunfenced"
@@ -141,7 +151,7 @@ func (u *shardSetup) command(name, program, wrapper string, script []string) []s
 	case u.resizes && kind == pythonWorker:
 		return slices.Concat(script, []string{"--outbox", strconv.Itoa(shardCount)})
 	case u.resizes: // operators then have destinations of both kinds
-		return []string{program, "--outbox", strconv.Itoa(shardCount), "--warm-up=" + strconv.FormatBool(name <= "n4")}
+		return []string{program, "--outbox", strconv.Itoa(shardCount), "--warm-up=" + strconv.FormatBool(name <= "n"+strconv.Itoa(len(u.kindOf)-2))}
 	case kind == goWorker:
 		return []string{program}
 	case kind == pythonWorker:

@@ -38,6 +38,9 @@ func (u *shardSetup) run(ctx context.Context, o *Options) error {
 	if !hosts.Isolated() {
 		return errors.New(u.name + " needs network namespaces; run it as root, with iproute2 and /dev/net/tun")
 	}
+	if u.barriers { // it has no control run
+		return compose(ctx, o, u.workload(false))
+	}
 	control := *o
 	control.rerun = o.Rerun(u.name)
 	var err error
@@ -64,6 +67,9 @@ func (u *shardSetup) workload(control bool) *Workload {
 	}
 	if control && u.resizes {
 		check = u.checkResizeControl
+	}
+	if u.barriers {
+		check = u.checkBarriers
 	}
 	return &Workload{
 		Name: name, Does: u.does,
@@ -95,6 +101,7 @@ type shardFaults struct {
 	// pair is set only in failsafe mode.
 	pair      *standby.Pair
 	failovers []checker.StoreFailover
+	observed  barrierEvidence
 }
 
 // Prepare starts the database, for which the workers are waiting. One of them has created the group.
@@ -109,6 +116,9 @@ func (f *shardFaults) Prepare(ctx context.Context) error {
 		return err
 	}
 	if _, err := f.store.db.ExecContext(ctx, shardSchema); err != nil {
+		return err
+	}
+	if _, err := f.store.db.ExecContext(ctx, "INSERT INTO offsets (key) SELECT generate_series(0, $1 - 1)", f.keys); err != nil {
 		return err
 	}
 	url += "&connect_timeout=2" // as the manual advises for networks that drop packets
@@ -136,6 +146,9 @@ func (f *shardFaults) startStore(ctx context.Context) (url string, err error) {
 func (f *shardFaults) Load(ctx context.Context) error {
 	r := rand.New(rand.NewPCG(f.Seed, 0x54a2d))
 	moves := every(700*time.Millisecond, func(ctx context.Context) { f.move(ctx, r) })
+	if f.barriers {
+		return concurrently(ctx, slices.Concat(f.resizeTasks(), f.barrierTasks(), []task{moves})...)
+	}
 	if f.resizes { // the metrics count shards, and do not say how many keys those have
 		return concurrently(ctx, append(f.resizeTasks(), moves, f.sampler.repeat(f.sampleByKey))...)
 	}
@@ -252,6 +265,6 @@ func (f *shardFaults) verify(ctx context.Context, _ *evidence.Agents) error {
 	return errors.Join(
 		jsonfile.WriteLines(f.path(commitsFile), writes), jsonfile.Write(f.path(windowsFile), f.windows),
 		jsonfile.WriteLines(f.path(reportsFile), f.sampler.reports), f.saveDeliveries(ctx), jsonfile.WriteLines(f.path(failoversFile), f.failovers),
-		f.saveEvents(ctx),
+		f.saveEvents(ctx), f.saveBarriers(ctx),
 	)
 }
