@@ -19,7 +19,7 @@ func TestWakerReachesExactlyTheOwnerAndLosesNoSignal(t *testing.T) {
 		polls := make(chan string, 1000)
 		during := make(chan uint64, 1)
 		handler := func(ctx context.Context, s *shards.Shard) error {
-			return repeat(ctx, s, []Option{WakeOn(&waker)}, func(context.Context) (bool, error) {
+			return new(Pool[any]).repeat(ctx, s, []Option{WakeOn(&waker)}, func(context.Context) (bool, error) {
 				polls <- s.Name()
 				select {
 				case hash := <-during:

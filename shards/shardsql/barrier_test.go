@@ -1,0 +1,96 @@
+//go:build full
+
+package shardsql_test
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"path/filepath"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/shards"
+	"github.com/weir-project/weir/shards/shardsql"
+	"github.com/weir-project/weir/shards/shardstest"
+)
+
+func openTallies(t *testing.T) *sql.DB {
+	t.Helper()
+	db, err := sql.Open("sqlite", filepath.Join(t.TempDir(), "db")+"?_pragma=busy_timeout(10000)&_pragma=journal_mode(wal)&_pragma=synchronous(off)")
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = db.Close() })
+	_, err = db.Exec("CREATE TABLE tallies (shard text)")
+	require.NoError(t, err)
+	return db
+}
+
+// The handler has no code for barriers, and writes in a second goroutine too.
+func TestPollArrivesAndStopsTheShardsOtherTransactions(t *testing.T) {
+	db, cluster := openTallies(t), shardstest.New(t)
+	tally := func(ctx context.Context, shard string) (string, error) {
+		var n int
+		err := db.QueryRowContext(ctx, "SELECT count(*) FROM tallies WHERE shard = ?", shard).Scan(&n)
+		return strconv.Itoa(n), err
+	}
+	actions := make(chan string, 10)
+	cluster.Start(shards.Config{
+		Group: "g", Count: 3, Lease: 30 * time.Second,
+		ArrivalValue: func(ctx context.Context, s *shards.Shard) (string, error) { return tally(ctx, s.Name()) },
+		OnBarrier: func(ctx context.Context, s *shards.Shard, b shards.Barrier) error {
+			time.Sleep(200 * time.Millisecond)
+			for _, a := range b.Arrivals {
+				stored, err := tally(ctx, a.Shard)
+				assert.NoError(t, err)
+				assert.Equal(t, a.Value, stored, "shard %s has written since it arrived", a.Shard)
+			}
+			assert.ErrorContains(t, shardsql.Do(ctx, db, s, func(context.Context, *sql.Tx) error { return nil }), "BARRIER_ACTION_UNRECORDED")
+			actions <- b.Name
+			return nil
+		},
+	}, func(ctx context.Context, s *shards.Shard) error {
+		write := func(ctx context.Context, tx *sql.Tx) error {
+			_, err := tx.ExecContext(ctx, "INSERT INTO tallies VALUES (?)", s.Name())
+			return err
+		}
+		go func() {
+			for shardsql.Do(ctx, db, s, write) == nil {
+				time.Sleep(10 * time.Millisecond)
+			}
+		}()
+		// Only the barrier can end this poll's wait, once that has grown.
+		return shardsql.Poll(ctx, db, s, func(context.Context, *sql.Tx) (int, error) { return 0, nil }, shardsql.PollInterval(time.Hour))
+	})
+	for shard := range 3 {
+		cluster.Owner("g", strconv.Itoa(shard))
+	}
+	previous := ""
+	for i := range 3 {
+		require.Eventually(t, func() bool {
+			now, _ := tally(t.Context(), "0")
+			return now != previous && now != "0"
+		}, time.Minute, time.Millisecond, "the writes continue")
+		b, err := cluster.Client().RequestBarrier(t.Context(), "g", fmt.Sprint(i))
+		require.NoError(t, err)
+		require.Equal(t, fmt.Sprint(i), <-actions)
+		previous = b.GetArrivals()[0].GetValue()
+	}
+}
+
+func TestAPollBesideAHandlerThatArrivesIsRefused(t *testing.T) {
+	db, cluster, results := openTallies(t), shardstest.New(t), make(chan error, 2)
+	cluster.Start(shards.Config{Group: "g", Count: 1}, func(ctx context.Context, s *shards.Shard) error {
+		s.Barriers()
+		stop := func(context.Context, *sql.Tx) (int, error) { return 0, sql.ErrNoRows }
+		results <- shardsql.Poll(ctx, db, s, stop)
+		results <- shardsql.Poll(ctx, db, s, stop, shardsql.NoArrival())
+		<-ctx.Done()
+		return nil
+	})
+	require.ErrorContains(t, <-results, "NoArrival")
+	require.ErrorIs(t, <-results, sql.ErrNoRows)
+}
