@@ -100,7 +100,7 @@ func (c *counters) requireWorking(t *testing.T) {
 	}
 }
 
-func takes(d time.Duration) func(context.Context, *shards.Shard) error {
+func actionOf(d time.Duration) func(context.Context, *shards.Shard) error {
 	return func(ctx context.Context, _ *shards.Shard) error {
 		select {
 		case <-time.After(d):
@@ -125,15 +125,20 @@ func requestBarrier(t *testing.T, cluster *shardstest.Cluster, name string) func
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 	t.Cleanup(cancel)
-	wait := sync.OnceValues(func() (*weirv1.GroupBarrier, error) { return cluster.Client().RequestBarrier(ctx, "g", name) })
-	go func() { _, _ = wait() }()
-	return wait
+	var barrier *weirv1.GroupBarrier
+	var err error
+	var request sync.WaitGroup
+	request.Go(func() { barrier, err = cluster.Client().RequestBarrier(ctx, "g", name) })
+	return func() (*weirv1.GroupBarrier, error) {
+		request.Wait()
+		return barrier, err
+	}
 }
 
 func TestAnActionSeesEveryShardAtItsValue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster, c := shardstest.New(t), newCounters()
-		config := c.config(takes(10 * time.Second))
+		config := c.config(actionOf(10 * time.Second))
 		config.ProgressDeadline = time.Second
 		startPair(cluster, config, c.handle)
 		for _, name := range []string{"one", "two", "one"} {
@@ -151,7 +156,7 @@ func TestAShardThatMovesDuringAnActionDoesNoWork(t *testing.T) {
 		cluster, c, actor := shardstest.New(t), newCounters(), make(chan string, 1)
 		a, b := startPair(cluster, c.config(func(ctx context.Context, s *shards.Shard) error {
 			actor <- s.Name()
-			return takes(time.Minute)(ctx, s)
+			return actionOf(time.Minute)(ctx, s)
 		}), c.handle)
 		wait := requestBarrier(t, cluster, "one")
 		if <-actor < "2" {
@@ -171,9 +176,10 @@ func TestAHeldSuccessorRunsTheActionOfALostOwner(t *testing.T) {
 		cluster, c, began := shardstest.New(t), newCounters(), make(chan struct{}, 2)
 		config := c.config(func(ctx context.Context, s *shards.Shard) error {
 			began <- struct{}{}
-			return takes(time.Minute)(ctx, s)
+			return actionOf(time.Minute)(ctx, s)
 		})
 		only := cluster.Start(config, c.handle)
+		cluster.Owner("g", "3")
 		wait := requestBarrier(t, cluster, "one")
 		<-began
 		cluster.Start(config, c.handle)
@@ -188,7 +194,7 @@ func TestAHeldSuccessorRunsTheActionOfALostOwner(t *testing.T) {
 func TestASuccessorArrivesAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster, c := shardstest.New(t), newCounters()
-		_, b := startPair(cluster, c.config(takes(0)), c.handle)
+		_, b := startPair(cluster, c.config(actionOf(0)), c.handle)
 		c.deaf.Store("3")
 		time.Sleep(time.Second)
 		wait := requestBarrier(t, cluster, "one")
@@ -208,7 +214,7 @@ func TestTheDeadlineReleasesTheOtherShards(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster, c := shardstest.New(t), newCounters()
 		c.deaf.Store("3")
-		startPair(cluster, c.config(takes(0)), c.handle)
+		startPair(cluster, c.config(actionOf(0)), c.handle)
 		_, err := requestBarrier(t, cluster, "one")()
 		require.ErrorContains(t, err, "such as shard 3")
 		c.requireWorking(t)
@@ -237,50 +243,56 @@ func TestAnActionIsRepeatedUntilItSucceeds(t *testing.T) {
 	})
 }
 
+// startStreams starts four idle shards. The function that it returns makes each owner call read once, and waits for them.
+func startStreams(cluster *shardstest.Cluster, config shards.Config, read func(context.Context, *shards.Shard)) (run func()) {
+	turns := make(chan struct{})
+	var readers sync.WaitGroup
+	startPair(cluster, config, func(ctx context.Context, s *shards.Shard) error {
+		select {
+		case <-turns:
+			read(ctx, s)
+			readers.Done()
+			<-ctx.Done()
+		case <-ctx.Done():
+		}
+		return nil
+	})
+	return func() {
+		readers.Add(4)
+		for range 4 {
+			turns <- struct{}{}
+		}
+		readers.Wait()
+	}
+}
+
 func TestShardsMeetAtBarriersInTheirStreams(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cluster, c, begin := shardstest.New(t), newCounters(), make(chan struct{})
-		var finished sync.WaitGroup
-		finished.Add(4)
-		startPair(cluster, c.config(takes(time.Second)), func(ctx context.Context, s *shards.Shard) error {
-			select {
-			case <-begin:
-			case <-ctx.Done():
-				return nil
-			}
+		cluster, c := shardstest.New(t), newCounters()
+		startStreams(cluster, c.config(actionOf(time.Second)), func(ctx context.Context, s *shards.Shard) {
 			for _, marker := range []int{1, 2, 1} { // the last is a replay
 				time.Sleep(time.Duration(s.Keys().Number) * time.Second)
 				assert.Empty(t, s.Barriers(), "a barrier that another shard has found is not due yet")
 				assert.NoError(t, s.Arrive(ctx, fmt.Sprint("ddl-", marker), strconv.Itoa(c.add(s.Name(), 10))))
 			}
-			finished.Done()
-			<-ctx.Done()
-			return nil
-		})
-		close(begin)
-		finished.Wait()
+		})()
 		c.requireConsistent(t, 2)
 	})
 }
 
 func TestARequestedBarrierDoesNotDeadlockWithOneInTheStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cluster, c, begin := shardstest.New(t), newCounters(), make(chan struct{})
-		startPair(cluster, c.config(takes(0)), func(ctx context.Context, s *shards.Shard) error {
-			select {
-			case <-begin:
-				assert.NoError(t, s.Arrive(ctx, "found", strconv.Itoa(c.add(s.Name(), 1))))
-			case <-ctx.Done():
-			}
-			<-ctx.Done()
-			return nil
+		cluster, c := shardstest.New(t), newCounters()
+		run := startStreams(cluster, c.config(actionOf(0)), func(ctx context.Context, s *shards.Shard) {
+			assert.NoError(t, s.Arrive(ctx, "found", strconv.Itoa(c.add(s.Name(), 1))))
 		})
 		wait := requestBarrier(t, cluster, "requested")
 		time.Sleep(time.Second)
-		close(begin)
+		began := time.Now()
+		run()
+		require.Less(t, time.Since(began), 100*time.Millisecond, "no step waits for a retransmission")
 		_, err := wait()
 		require.NoError(t, err)
-		time.Sleep(time.Second)
 		c.requireConsistent(t, 2)
 	})
 }
