@@ -237,10 +237,10 @@ func (d *data) barrierFacts(b Barrier) Facts {
 	feed, _ := d.ChangefeedByID(b.Key.Changefeed)
 	f := Facts{
 		Changefeed: feed.Name, ChangefeedID: b.Key.Changefeed, Run: b.Key.Run, At: b.Key.At, Permission: b.Permission,
-		Dispatcher: b.Writer, Epoch: b.WriterEpoch, Incarnation: b.WriterIncarnation, Detail: b.Status.String(), Limit: b.Name,
+		Dispatcher: b.Writer, Epoch: b.WriterEpoch, Incarnation: b.WriterIncarnation, Detail: b.Status.String(),
 	}
 	if n, ok := d.NodeOf(b.WriterIncarnation); ok {
 		f.Node = n.Name
 	}
-	return f
+	return f.withBarrierName(b.Name)
 }

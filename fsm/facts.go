@@ -162,3 +162,8 @@ func (f Facts) Shards() uint64 { return f.Have }
 
 // BarrierName returns the name of a group's barrier, in a verdict that is about one.
 func (f Facts) BarrierName() string { return f.Limit }
+
+func (f Facts) withBarrierName(name string) Facts {
+	f.Limit = name
+	return f
+}

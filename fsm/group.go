@@ -165,6 +165,9 @@ func (d *data) checkGroup(group Changefeed) error {
 			return err
 		}
 	}
+	if err := d.checkWaitingShards(&group); err != nil {
+		return err
+	}
 	for t := range d.Tables(group.ID) {
 		whole := false
 		for row := range d.DispatchersOfTable(t.ID) {

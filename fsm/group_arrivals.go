@@ -79,10 +79,10 @@ func (s *State) dropArrivals(key BarrierKey) {
 }
 
 // finalizeArrivals is called when all shards have arrived. Each has replaced the value of its former owner, so only the values of
-// shards that no longer exist remain to be deleted. It returns the number of the others.
+// shards that were replaced or removed remain to be deleted. It returns the number of the others.
 func (s *State) finalizeArrivals(key BarrierKey) (count uint32) {
 	for _, a := range slices.Collect(s.storedArrivals(key)) {
-		if _, exists := s.Dispatcher(a.Dispatcher); exists {
+		if row, exists := s.Dispatcher(a.Dispatcher); exists && !row.Leaving {
 			count++
 		} else {
 			s.arrivals.drop(&s.hash, a.key())

@@ -196,6 +196,9 @@ type CancelBarrier struct {
 }
 
 func (m *CancelBarrier) apply(s *State, x entryContext) Verdict {
+	if err := CheckBarrierName(m.Name); err != nil {
+		return malformed(err.Error())
+	}
 	group, v := s.groupNamed(m.Group)
 	if !v.OK() {
 		return v
@@ -203,7 +206,7 @@ func (m *CancelBarrier) apply(s *State, x entryContext) Verdict {
 	b, known := s.GroupBarrierNamed(&group, m.Name)
 	switch {
 	case !known:
-		return rejected(UnknownBarrier, Facts{Changefeed: group.Name, ChangefeedID: group.ID, Limit: truncateUTF8(m.Name)})
+		return rejected(UnknownBarrier, Facts{Changefeed: group.Name, ChangefeedID: group.ID}.withBarrierName(m.Name))
 	case b.Result == BarrierWritten:
 		return rejected(BarrierCompleted, s.barrierFacts(b))
 	case b.Status == BarrierEnded:
@@ -211,11 +214,15 @@ func (m *CancelBarrier) apply(s *State, x entryContext) Verdict {
 	case b.Begun() && !m.Force:
 		return rejected(BarrierBegun, s.barrierFacts(b))
 	}
-	b.Canceling, b.Notes = true, "it was canceled"+prefixed(" by ", x.by)
-	s.setBarrier(b)
+	why := "it was canceled" + prefixed(" by ", x.by)
 	if row, _ := s.Dispatcher(b.Writer); b.heldBy(row) {
+		b.Canceling, b.Notes = true, why
+		s.setBarrier(b)
 		s.stopForPause(row, BarrierCanceled.String(), x)
+	} else {
+		s.voidGroupBarrier(b, why, x)
 	}
+	b, _ = s.GroupBarrier(b.Key)
 	return accepted(s.barrierFacts(b))
 }
 
@@ -340,6 +347,7 @@ func (s *State) voidGroupBarrier(b Barrier, why string, x entryContext) {
 func (s *State) endGroupBarrier(b Barrier, result BarrierResult, x entryContext) {
 	s.barriers.drop(&s.hash, b.Key)
 	s.unindexBarrier(b)
+	s.releaseShards(b.Key.Changefeed)
 	b.Status, b.Result, b.EndedAt, b.EndedMS, b.Canceling = BarrierEnded, result, x.index, s.meta.TimeMS, false
 	s.endedBarriers.put(&s.hash, b)
 	if old := b.Key; old.At.TS > KeptArrivals {
@@ -349,6 +357,17 @@ func (s *State) endGroupBarrier(b Barrier, result BarrierResult, x entryContext)
 	if old := b.Key; old.At.TS > KeptGroupBarriers {
 		old.At.TS -= KeptGroupBarriers
 		s.endedBarriers.drop(&s.hash, old)
+	}
+}
+
+// releaseShards takes the place of a changefeed's "passed" reports. A shard that kept Waits would be shown as blocked, and the scheduler
+// would never move it for balance.
+func (s *State) releaseShards(group ChangefeedID) {
+	for _, row := range slices.Collect(s.dispatchersOfFeed(group)) {
+		if row.Waits {
+			row.Waits = false
+			s.setDispatcher(row)
+		}
 	}
 }
 
@@ -376,6 +395,16 @@ func (d *data) checkGroupBarrier(group *Changefeed, b Barrier) error {
 	for row := range d.BarrierMissing(b) {
 		if b.Begun() && row.Phase != Absent && row.PlacedAt < b.BegunAt {
 			return violated("no shard works during an action", "dispatcher %d has neither arrived at %s nor is it held", row.ID, b.Name)
+		}
+	}
+	return nil
+}
+
+func (d *data) checkWaitingShards(group *Changefeed) error {
+	b, open := d.OpenGroupBarrier(group.ID)
+	for _, row := range d.Shards(group.ID) {
+		if row.Waits && (!open || !row.HasArrived(b.Key)) {
+			return violated("a shard waits only at an open barrier", "dispatcher %d waits after %s", row.ID, row.Position)
 		}
 	}
 	return nil
