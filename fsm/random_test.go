@@ -72,7 +72,7 @@ func TestALongRandomLogKeepsTheInvariants(t *testing.T) {
 func TestTheLogsOfTheDigestsKeepTheInvariants(t *testing.T) {
 	first := loggedSeed(t)
 	for seed := first; seed < first+uint64(testflag.Runs(2)); seed++ {
-		for _, log := range []func(uint64, uint32) []fsm.Entry{mixedLog, resizeLog, parkingLog, warmUpLog, crashLog, tableIdentityLog} {
+		for _, log := range []func(uint64, uint32) []fsm.Entry{mixedLog, resizeLog, parkingLog, warmUpLog, crashLog, tableIdentityLog, groupBarrierLog} {
 			s := fsm.New()
 			for _, e := range log(seed, fsm.HighestLevel) {
 				s.Apply(e)
@@ -126,7 +126,7 @@ func TestRandomLogsCoverAllOutcomes(t *testing.T) {
 		fsm.UnknownServer: true, fsm.ServerExists: true, fsm.ServerRemoved: true,
 		fsm.CertRevoked: true, fsm.NotRevoked: true, fsm.RevocationUnsafe: true, fsm.DispatcherPinned: true, fsm.LabelsMissing: true,
 	}
-	for r := fsm.UnknownGroup; r <= fsm.GroupProtected; r++ { // see TestTheLogsOfTheDigestsKeepTheInvariants
+	for r := fsm.UnknownGroup; r <= fsm.BarrierCanceled; r++ { // see TestTheLogsOfTheDigestsKeepTheInvariants
 		never[r] = true
 	}
 	for _, r := range fsm.Reasons() {

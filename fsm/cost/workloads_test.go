@@ -22,7 +22,7 @@ const manyRows = 8_000
 
 func workloads() []workload {
 	return slices.Concat(tableWorkloads(), changefeedWorkloads(), operatorWorkloads(), nodeWorkloads(), barrierWorkloads(),
-		openBarrierWorkloads(), clusterWorkloads(), groupWorkloads())
+		openBarrierWorkloads(), clusterWorkloads(), groupWorkloads(), groupBarrierWorkloads())
 }
 
 func tableWorkloads() []workload {

@@ -30,7 +30,8 @@ func fill(v reflect.Value, n *uint64) {
 	case reflect.Struct:
 		for declared, field := range v.Fields() {
 			if v.Type() == reflect.TypeFor[fsm.RegisterNode]() && declared.Name == "Group" || declared.Name == "Recopy" || declared.Name == "Protected" ||
-				declared.Name == "Park" ||
+				declared.Name == "Park" || declared.Name == "Barriers" ||
+				v.Type() == reflect.TypeFor[fsm.BarrierReport]() && (declared.Name == "Name" || declared.Name == "Values") ||
 				declared.Name == "WarmUpMS" || declared.Name == "Resizable" || declared.Name == "Receipts" || declared.Name == "FailsafeMS" {
 				continue
 			}

@@ -36,10 +36,8 @@ func buildSay(a *args) fsm.Command {
 		a.word("all")
 		r.All = true
 		a.reportAll(l, &r)
-	}
-	for a.more() && !r.All {
-		p := a.placement()
-		r.Pairs = append(r.Pairs, fsm.Pair{Dispatcher: p.Dispatcher, Epoch: p.Epoch})
+	} else {
+		r.Pairs = a.pairs()
 	}
 	b, open := a.world.state.Barrier(r.Key)
 	if r.What != fsm.BarrierReportWaiting && r.What != fsm.BarrierReportPassed {

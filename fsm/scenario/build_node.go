@@ -31,6 +31,7 @@ func buildRegister(a *args) fsm.Command {
 		Resizable:  a.boolean("resizable", false),
 		WarmUpMS:   uint32(a.number("warm-up", 0, 32)),
 		FailsafeMS: uint32(a.number("failsafe", 0, 32)),
+		Barriers:   a.barrierSupport(),
 	}
 }
 

@@ -169,7 +169,7 @@ func printFeedFacts(p *printer, was, is fsm.Changefeed) {
 		p.line("  changefeed %s: run %d -> %d", name, was.Run, is.Run)
 	}
 	if was.Watermark != is.Watermark {
-		p.line("  changefeed %s: watermark %s -> %s", name, was.Watermark, is.Watermark)
+		p.line("  %s %s: watermark %s -> %s", is.Noun(), name, was.Watermark, is.Watermark)
 	}
 	if was.Source != is.Source {
 		p.line("  changefeed %s: source %s -> %s", name, quote(was.Source), quote(is.Source))
@@ -209,7 +209,7 @@ func printBarrierChanges(p *printer, before, after *fsm.View) {
 	for feed := range after.ChangefeedsAndGroups() {
 		for is := range after.Barriers(feed.ID) {
 			if _, known := before.Barrier(is.Key); !known {
-				p.line("  %s: new %s, %s", barrierName(after, is), specLine(is.Spec), barrierLine(after, is))
+				p.line("  %s: new %s, %s", barrierName(after, is), subjectLine(is), barrierLine(after, is))
 			}
 		}
 	}

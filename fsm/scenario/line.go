@@ -129,6 +129,7 @@ func orderLine(fm formatter, o fsm.Order) string {
 		if w.Group != "" {
 			line.add("group=%s shard=%s count=%d", w.Group, quote(w.Shard), w.ShardCount)
 			line.addIf(w.Predecessors != "", "predecessors=%s", quote(string(w.Predecessors)))
+			line.addIf(w.Barrier.Action != 0, "%s=%s", w.Barrier.Action, quote(w.Barrier.Name))
 			return line.String()
 		}
 		if w.Trigger {

@@ -33,6 +33,16 @@ func barrierName(v *fsm.View, b fsm.Barrier) string {
 	return line.String()
 }
 
+// subjectLine formats what a barrier is about.
+func subjectLine(b fsm.Barrier) string {
+	if !b.OfGroup() {
+		return specLine(b.Spec)
+	}
+	line := fields{"name=" + quote(b.Name)}
+	line.addIf(!b.Requested(), "found-by=%s", formatDispatcher(b.OpenedBy))
+	return line.String()
+}
+
 // specLine formats a barrier's influence and effects.
 func specLine(s fsm.BarrierSpec) string {
 	line := fields{}
@@ -85,7 +95,7 @@ func barrierLine(v *fsm.View, b fsm.Barrier) string {
 	switch b.Status {
 	case fsm.BarrierCollecting:
 		line.add("behind=%d/%d", behind, members)
-		line.addIf(b.Spec.TriggerTakesPart() && !b.TriggerSaid, "trigger-silent")
+		line.addIf(!b.OfGroup() && b.Spec.TriggerTakesPart() && !b.TriggerSaid, "trigger-silent")
 		line.addIf(b.Permission != 0, "perm=%d-ended", b.Permission)
 	case fsm.BarrierInWriting:
 		line.add("perm=%d by %s", b.Permission, holder)
@@ -96,6 +106,8 @@ func barrierLine(v *fsm.View, b fsm.Barrier) string {
 	case fsm.BarrierEnded:
 		line.add("%s", b.Result)
 	}
+	line.addIf(b.Arrived != 0, "arrived=%d", b.Arrived)
+	line.addIf(b.Canceling, "canceling")
 	line.addIf(b.NotBegun, "not-begun")
 	line.addIf(b.Unknown, "unknown")
 	line.addIf(b.StuckAt != 0, "stuck")

@@ -218,17 +218,36 @@ func showBarriers(w *world, _ *args, p *printer) error {
 	p.line("open")
 	for feed := range v.Changefeeds() {
 		for b := range v.Barriers(feed.ID) {
-			p.line("%s %s, %s", barrierName(v, b), specLine(b.Spec), barrierLine(v, b))
-			for row := range v.BarrierMissing(b) {
-				p.line("  missing %s: %s", formatDispatcher(row.ID), placementLine(v, row))
-			}
+			showBarrier(p, v, b)
 		}
 	}
 	p.line("ended, newest first")
 	for b := range v.BarrierRecords() {
-		p.line("%s %s, %s", barrierName(v, b), specLine(b.Spec), barrierLine(v, b))
+		showBarrier(p, v, b)
+	}
+	for group := range v.ChangefeedsAndGroups() {
+		for b := range v.GroupBarriers(&group) {
+			if b.Key.At == group.Chain {
+				p.line("of group %s, newest first", quote(group.Name))
+			}
+			showBarrier(p, v, b)
+		}
 	}
 	return nil
+}
+
+func showBarrier(p *printer, v *fsm.View, b fsm.Barrier) {
+	p.line("%s %s, %s", barrierName(v, b), subjectLine(b), barrierLine(v, b))
+	for a := range v.Arrivals(b) {
+		p.line("  arrival %s@%s shard=%s count=%d value=%s",
+			formatDispatcher(a.Dispatcher), formatterFor(v).epoch(a.Epoch), quote(a.Shard), a.Count, quote(a.Value))
+	}
+	if b.Status == fsm.BarrierEnded {
+		return
+	}
+	for row := range v.BarrierMissing(b) {
+		p.line("  missing %s: %s", formatDispatcher(row.ID), placementLine(v, row))
+	}
 }
 
 func showHash(w *world, _ *args, p *printer) error {

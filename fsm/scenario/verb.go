@@ -41,7 +41,7 @@ func commandVerbs() []verb {
 		// Nodes.
 		{name: "register", usage: "NODE [address=] [lease=] [class=] [protocol=] [boot=] [device=] [inode=] " +
 			"[gone=INCARNATION] [waited=MILLISECONDS] [labels=KEY=VALUE,...] [weight=] [group=] [warm-up=MILLISECONDS] [resizable=] " +
-			"[failsafe=MILLISECONDS]", build: buildRegister},
+			"[failsafe=MILLISECONDS] [barriers=arrive|act]", build: buildRegister},
 		{name: "configure-node", usage: "NODE [labels=KEY=VALUE,...] [remove=KEY,...] [weight=]", build: buildConfigureNode},
 		{name: "remove-node", usage: "NODE", build: buildRemoveNode},
 		{name: "goodbye", usage: "NODE [PLACEMENT...]", build: buildGoodbye},
@@ -75,6 +75,10 @@ func commandVerbs() []verb {
 		{name: "pause-group", usage: "GROUP", build: buildPauseGroup},
 		{name: "resume-group", usage: "GROUP [shards=NAME,...]", build: buildResumeGroup},
 		{name: "remove-group", usage: "GROUP", build: buildRemoveGroup},
+		{name: "request-barrier", usage: "GROUP NAME [timeout=MILLISECONDS]", build: buildRequestBarrier},
+		{name: "cancel-barrier", usage: "GROUP NAME [force=true]", build: buildCancelBarrier},
+		{name: "find-barrier", usage: "NODE NAME PLACEMENT...", build: buildFindBarrier},
+		{name: "arrive", usage: "NODE GROUP NUMBER PLACEMENT... [values=TEXT,...]", build: buildArrive},
 		// Operators.
 		{name: "add", usage: "DISPATCHER NODE [epoch=EPOCH]", build: buildAdd},
 		{name: "move", usage: "DISPATCHER [from=NODE|*] to=NODE [epoch=EPOCH]", build: buildMove},

@@ -1,0 +1,83 @@
+package logcodec_test
+
+import (
+	"bytes"
+	"encoding/hex"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/fsm/logcodec"
+)
+
+// Pins the encoding of the commands and fields that level 8 adds for the barriers of groups.
+func TestGoldenEntriesOfGroupBarriers(t *testing.T) {
+	key, pairs := fsm.BarrierKey{Changefeed: 1, Run: 2, At: fsm.Position{TS: 3, Stage: fsm.StageDDL}}, []fsm.Pair{{Dispatcher: 4, Epoch: 5}}
+	var got []string
+	for _, cmd := range []fsm.Command{
+		&fsm.RequestBarrier{Group: "g", Name: "b", TimeoutMS: 7},
+		&fsm.CancelBarrier{Group: "g", Name: "b", Force: true},
+		&fsm.RegisterNode{Node: "g/w", Group: "g", Barriers: fsm.BarriersAct},
+		&fsm.ReportBarrier{Node: "g/w", Incarnation: 6, Reports: []fsm.BarrierReport{
+			{What: fsm.BarrierReportFound, Pairs: pairs, Name: "b"},
+			{Key: key, What: fsm.BarrierReportWaiting, Pairs: pairs, Values: []string{"v"}},
+		}},
+	} {
+		raw, err := logcodec.AppendEntry(nil, []fsm.Proposal{{Term: 3, Level: fsm.Level8, Command: cmd}})
+		require.NoError(t, err)
+		e, err := logcodec.DecodeEntry(9, 3, raw)
+		require.NoError(t, err)
+		require.Equal(t, cmd, e.Proposals[0].Command)
+		got = append(got, cmd.Kind().String()+" "+hex.EncodeToString(raw))
+	}
+	require.Equal(t, []string{
+		"request-barrier 02013c0d03080000000000000167016207",
+		"cancel-barrier 02013d0d03080000000000000167016201",
+		"register-node 0201071e030800000000000003672f77000000000000000000000001670000000002",
+		"report-barrier 02011943030800000000000003672f77060200000000060104050000000000000000000000000000" +
+			"01020302010104050000000000000000000000000000000001620000010176",
+	}, got)
+}
+
+// Pins the rows of a barrier that has completed, of one that is being canceled during its action, and of their arrivals.
+func TestGoldenRowsOfGroupBarriers(t *testing.T) {
+	l := &levelLog{t: t, level: fsm.Level8, state: goldenState(t)}
+	l.apply(fsm.Level1, &fsm.AnnounceServer{Server: "s1", Address: "127.0.0.1:1", HighestLevel: fsm.Level8})
+	l.apply(fsm.Level1, &fsm.SetFeatureLevel{Level: fsm.Level8})
+	l.apply(fsm.Level4, &fsm.CreateGroup{Name: "g", Count: 1})
+	worker := l.apply(fsm.Level8, &fsm.RegisterNode{Node: "g/w", Group: "g", LeaseMS: 2000, ClockClass: 1, Protocol: 1, Barriers: fsm.BarriersAct})
+	group, _ := l.state.Group("g")
+	_, row, _ := l.state.Shard(group, "0")
+	pair := fsm.Pair{Dispatcher: row.ID, Epoch: l.apply(fsm.Level1, &fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: row.ID, To: "g/w"}).Epoch}
+	l.apply(fsm.Level1, &fsm.ReportPlacements{Node: "g/w", Incarnation: worker.Incarnation, Reports: []fsm.PlacementReport{{
+		PlacementPosition: fsm.PlacementPosition{Dispatcher: row.ID, Epoch: pair.Epoch}, What: fsm.ReportRunning,
+	}}})
+	report := func(r fsm.BarrierReport) {
+		r.Pairs = []fsm.Pair{pair}
+		l.apply(fsm.Level1, &fsm.Tick{ElapsedMS: 100})
+		l.apply(fsm.Level8, &fsm.ReportBarrier{Node: "g/w", Incarnation: worker.Incarnation, Reports: []fsm.BarrierReport{r}})
+	}
+	report(fsm.BarrierReport{What: fsm.BarrierReportFound, Name: "first"})
+	report(fsm.BarrierReport{Key: group.BarrierKey(1), What: fsm.BarrierReportWaiting, Values: []string{"10"}})
+	report(fsm.BarrierReport{Key: group.BarrierKey(1), What: fsm.BarrierReportWritten, Permission: 1})
+	l.apply(fsm.Level8, &fsm.RequestBarrier{Group: "g", Name: "second"})
+	report(fsm.BarrierReport{Key: group.BarrierKey(2), What: fsm.BarrierReportWaiting, Values: []string{"20"}})
+	l.apply(fsm.Level8, &fsm.CancelBarrier{Group: "g", Name: "second", Force: true})
+
+	var got []string
+	for section, raw := range l.state.View().Rows() {
+		ofGroup := bytes.Contains(raw, []byte("first")) || bytes.Contains(raw, []byte("second"))
+		if section == fsm.SectionArrivals || ofGroup && slices.Contains([]fsm.Section{fsm.SectionBarriers, fsm.SectionBarrierRecords}, section) {
+			got = append(got, section.String()+" "+hex.EncodeToString(raw))
+		}
+	}
+	require.Equal(t, []string{
+		"barriers 020202020300000000000000020000010889808080800a82808080800a00001c1e0000c80100a8a91200" +
+			"196974207761732063616e63656c656420627920676f6c64656e0000067365636f6e6406676f6c64656e1eac02000101",
+		"barrier-records 020201020300000000000000050100010889808080800a82808080800a000017191b1b0008e0a7120000000005666972737406676f6c64656e1964c8010100",
+		"arrivals 020201020889808080800a013001023130",
+		"arrivals 020202020889808080800a013001023230",
+	}, got)
+}

@@ -1,0 +1,53 @@
+package scenario
+
+import (
+	"strconv"
+
+	"github.com/weir-project/weir/fsm"
+)
+
+func buildRequestBarrier(a *args) fsm.Command {
+	return &fsm.RequestBarrier{Group: a.word("a group"), Name: a.word("a barrier's name"), TimeoutMS: a.number("timeout", 0, 64)}
+}
+
+func buildCancelBarrier(a *args) fsm.Command {
+	return &fsm.CancelBarrier{Group: a.word("a group"), Name: a.word("a barrier's name"), Force: a.boolean("force", false)}
+}
+
+func buildFindBarrier(a *args) fsm.Command {
+	l := a.node()
+	r := fsm.BarrierReport{What: fsm.BarrierReportFound, Name: a.word("a barrier's name"), Pairs: a.pairs()}
+	return &fsm.ReportBarrier{Node: l.node, Incarnation: l.inc, Reports: []fsm.BarrierReport{r}}
+}
+
+func buildArrive(a *args) fsm.Command {
+	l := a.node()
+	group, _ := a.world.state.Group(a.word("a group"))
+	word := a.word("a barrier's number")
+	number, err := strconv.ParseUint(word, 10, 64)
+	if err != nil {
+		a.fail("%s: want a barrier's number", word)
+	}
+	r := fsm.BarrierReport{Key: group.BarrierKey(number), What: fsm.BarrierReportWaiting, Pairs: a.pairs()}
+	r.Values, _ = a.list("values")
+	return &fsm.ReportBarrier{Node: l.node, Incarnation: l.inc, Reports: []fsm.BarrierReport{r}}
+}
+
+// pairs consumes the remaining words as placements.
+func (a *args) pairs() (all []fsm.Pair) {
+	for a.more() {
+		p := a.placement()
+		all = append(all, fsm.Pair{Dispatcher: p.Dispatcher, Epoch: p.Epoch})
+	}
+	return all
+}
+
+// barrierSupport consumes barriers=arrive or barriers=act.
+func (a *args) barrierSupport() fsm.BarrierSupport {
+	word := a.text("barriers", "")
+	support, known := map[string]fsm.BarrierSupport{"": 0, "arrive": fsm.BarriersArrive, "act": fsm.BarriersAct}[word]
+	if !known {
+		a.fail("barriers=%s: want arrive or act", word)
+	}
+	return support
+}
