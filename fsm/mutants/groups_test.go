@@ -10,6 +10,7 @@ func groupMutants() []mutant {
 		caughtBy("group_failures", "invariant 18", shardFailureMutants()),
 		warmUpMutants(),
 		resizeMutants(),
+		groupBarrierMutants(),
 	)
 }
 
@@ -52,8 +53,8 @@ func groupIsolationMutants() []mutant {
 			file: "fsm/group_commands.go", old: "case group.Group.Kind != GroupNamed:", new: "case group.Group.Kind == 0:",
 		},
 		{
-			id: "group-has-barriers", breaks: "a worker's barrier report blocks its group",
-			file: "fsm/barrier_report.go", old: " || feed.IsGroup() {", new: " {",
+			id: "group-has-schema-changes", breaks: "a worker's report of a schema change blocks its group",
+			file: "fsm/barrier_report.go", old: "if feed.IsGroup() {\n\t\treturn d.answerShard(", new: "if feed.IsGroup() && r.Spec.Influence == 0 {\n\t\treturn d.answerShard(",
 		},
 	}
 }

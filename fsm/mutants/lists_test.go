@@ -34,7 +34,7 @@ const minMutants = 40
 // checked on histories instead.
 func invariants() []string {
 	var all []string
-	for n := range 18 {
+	for n := range 20 {
 		all = append(all, fmt.Sprintf("invariant %d", n+1))
 	}
 	return all
