@@ -27,22 +27,27 @@ const (
 	doReshard                     // N: split the only shard or merge the two, toward that node
 	doResize                      // count - 1
 	doRemoveGroup
-	doForget       // straggler: the leader says goodbye for it
-	doRegister     // N
-	doFence        // N
-	doExpire       // N
-	doGoodbye      // N
-	doSucceed      // N, 1: the leader has waited. A successor that holds the exited process's lock registers
-	doExited       // N, 1: the leader has waited. The parent process reports the exit
-	doStartDrain   // N
-	doClearDrain   // N
-	doConfirmDrain // N
+	doRequestBarrier
+	doCancelBarrier // 1: with force
+	doFindBarrier   // D
+	doArrive        // D number counters: the shard's arrival at its group's barrier
+	doActed         // D number: the barrier's action has succeeded
+	doForget        // straggler: the leader says goodbye for it
+	doRegister      // N
+	doFence         // N
+	doExpire        // N
+	doGoodbye       // N
+	doSucceed       // N, 1: the leader has waited. A successor that holds the exited process's lock registers
+	doExited        // N, 1: the leader has waited. The parent process reports the exit
+	doStartDrain    // N
+	doClearDrain    // N
+	doConfirmDrain  // N
 	doPause
 	doResume
 	doAddTable      // index into World.Tables
 	doDropTable     // T
 	doDecide        // B decision
-	doAdvance       // track index: advance the watermark
+	doAdvance       // track index, or a group's number: advance the watermark
 	doBarrierReport // D B status: barrier report for one placement
 	doBarrierAll    // N B status: barrier report for the node's whole running set
 	doTick          // N, 1: the ack is delivered. A tick names the incarnation
@@ -76,6 +81,8 @@ const (
 	nodeUnsure    // N R, 1: the barrier reached the sink. The node does not learn the outcome
 	nodePasses    // N R: executes an order to pass a barrier
 	nodeUnblocks  // N R: receives the ack of its written or passed report, and continues
+	nodeWorks     // N R cell: raises the cell's counter
+	nodeArrives   // N R: arrives at the group's barrier
 	nodeLapses    // N: the lease lapses and the node pauses
 	proposeExpiry // N: the leader has waited out the lease and proposes the expiry
 	nodeExits     // N: the process exits
@@ -287,6 +294,9 @@ func (w *World) buildRegister(node int) scriptedCommand {
 	if w.Resizable {
 		m.Resizable = true
 		line += " resizable=true"
+	}
+	if m.Barriers = w.Support; w.Support != 0 {
+		line += " barriers=" + [...]string{fsm.BarriersArrive: "arrive", fsm.BarriersAct: "act"}[w.Support]
 	}
 	if w.Failsafe {
 		m.FailsafeMS = fsm.MaxFailsafeMS

@@ -203,9 +203,21 @@ func (w *World) buildDecide(sh *shape, a action) scriptedCommand {
 	return scriptedCommand{command: m, line: fmt.Sprintf("decide %s %s %s", feedName, e.name(), d)}
 }
 
+// watermarks lists the positions that the watermark can have.
+func (w *World) watermarks() []fsm.Position {
+	if w.Work == 0 {
+		return w.Track
+	}
+	all := make([]fsm.Position, w.Work+1)
+	for i := range all {
+		all[i] = fsm.At(uint64(i))
+	}
+	return all
+}
+
 // buildAdvance builds a command that advances the watermark to a track position, with a minimum for every running set.
 func (w *World) buildAdvance(sh *shape, a action) scriptedCommand {
-	feed, to := &sh.feeds[0], w.Track[a.a]
+	feed, to := &sh.feeds[0], w.watermarks()[a.a]
 	m := &fsm.AdvanceCheckpoint{Changefeed: feed.ID, Run: feed.Run, To: to}
 	for _, c := range sh.runningSets {
 		hash := c.hash
@@ -216,7 +228,7 @@ func (w *World) buildAdvance(sh *shape, a action) scriptedCommand {
 	}
 	line := fmt.Sprintf("checkpoint %s to=%s *=%s", feedName, to, to)
 	if a.kind == doAdvanceStale {
-		line += " wrong=n1,n2,n3"
+		line += fmt.Sprintf(" wrong=%s,%s,%s", w.nodeName(0), w.nodeName(1), w.nodeName(2))
 	}
 	return scriptedCommand{command: m, line: line}
 }

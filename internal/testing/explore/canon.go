@@ -53,6 +53,7 @@ func canonOf(sh *shape) []byte {
 	for i := range sh.rows {
 		c.row(&sh.rows[i])
 	}
+	c.groupBarriers(sh)
 	c.stragglers(sh)
 	return c
 }

@@ -32,7 +32,7 @@ func TestEveryFieldOfEveryRowIsDecidedOn(t *testing.T) {
 			"Address": constant, "LeaseMS": constant, "WarmUpMS": constant, "ClockClass": constant, "Protocol": constant, "BootID": constant,
 			"LockDevice": constant, "LockInode": constant, "FenceWhy": shown, "EndedAt": when, "Draining": taken, "DrainSince": when,
 			"DrainBy": shown, "DrainFrom": shown, "DrainedAt": taken, "Group": constant, "Resizable": constant, "Receipts": constant,
-			"FailsafeMS":   constant,
+			"FailsafeMS": constant, "Barriers": constant,
 			"NodeSettings": constant, // no world configures a node
 		}},
 		{fsm.Changefeed{}, map[string]string{
@@ -76,8 +76,9 @@ func TestEveryFieldOfEveryRowIsDecidedOn(t *testing.T) {
 		{fsm.Barrier{}, map[string]string{
 			"Key": taken, "Spec": constant, "Status": taken, "Result": taken, "TriggerSaid": taken, "Permission": number,
 			"Writer": taken, "WriterEpoch": number, "WriterIncarnation": number, "NotBegun": taken, "Unknown": taken, "OpenedAt": when,
-			"GrantedAt": when, "WrittenAt": when, "EndedAt": when, "OpenedMS": when, "OpenedBy": shown, "DeadlineMS": when,
-			"StuckAt": taken, "Notes": shown, "Seq": number,
+			"GrantedAt": when, "WrittenAt": when, "EndedAt": when, "OpenedMS": when, "OpenedBy": taken, "DeadlineMS": when,
+			"StuckAt": taken, "Notes": shown, "Seq": number, "Name": follows, "By": shown, "BegunAt": when, "GrantedMS": when, "EndedMS": when,
+			"Arrived": follows, "Canceling": taken,
 		}},
 	} {
 		typ := reflect.TypeOf(c.row)

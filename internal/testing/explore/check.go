@@ -29,7 +29,7 @@ func (m *machine) apply(at *fsmState, a action) *edge {
 	}
 	after := w.shapeOf(c.state)
 	e.follow(at.shape, after)
-	e.to = m.intern(c.state, after)
+	e.to, e.completed = m.intern(c.state, after), completedBarrier(at.shape, after)
 	e.unchanged = e.to == at && sameNumbers(at.shape.meta, after.meta)
 	if a.kind == doRestore {
 		e.err = errors.Join(c.state.CheckInvariants(), checkGeneration(at.shape, after), checkPositions(at.shape, after, a, e))
@@ -164,7 +164,7 @@ func (a action) reportsPosition(d int, row *rowShape) bool {
 	switch a.kind {
 	case doReport:
 		return a.dispatcher() == d && a.c != 0
-	case doBarrierReport:
+	case doBarrierReport, doArrive:
 		return a.dispatcher() == d
 	case doBarrierAll, doGoodbye:
 		return a.node() == row.node

@@ -30,6 +30,8 @@
 //     a placement ends only by its node's report or with its node's incarnation.
 //   - In every global state, each key has at most one writer.
 //   - In failsafe mode, no former owner commits beside a handler, and the state reports each one that still can.
+//   - At a group's barrier, the shards' stores equal the values with which their current owners have arrived. A group's watermark
+//     passes no shard.
 //   - From every global state, all work in progress can finish once user requests and faults stop.
 //
 // A counterexample is printed as a script for `weir scenario run`.

@@ -23,3 +23,23 @@ func TestNoWorldBreaksARule(t *testing.T) {
 		})
 	}
 }
+
+// statesForSeededBugs is enough to find the bugs that `make mutants ONLY=seeded` plants for the following tests.
+const statesForSeededBugs = 60_000
+
+func TestGroupBarriersRaceWithMoves(t *testing.T) { requireNoViolation(t, groupBarrierMoveWorld()) }
+
+func TestGroupBarriersRaceWithSplits(t *testing.T) { requireNoViolation(t, groupBarrierSplitWorld()) }
+
+func TestGroupWatermarkPassesNoShard(t *testing.T) { requireNoViolation(t, groupWatermarkWorld()) }
+
+func requireNoViolation(t *testing.T, w *World) {
+	t.Helper()
+	r, err := Explore(t.Context(), Config{World: w, MaxStates: statesForSeededBugs})
+	if err != nil {
+		require.ErrorIs(t, err, ErrTooLarge)
+	}
+	if r.Found != nil {
+		require.NoError(t, r.Found.Err, "after %d steps and %d states\n%s", r.Found.Steps, r.States, r.Found.Script)
+	}
+}

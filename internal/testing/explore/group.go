@@ -72,6 +72,9 @@ func fatalStop(dispatcher uint8) action {
 	return action{kind: doReport, a: dispatcher, b: uint8(fsm.ReportStopped), c: fatalMarker}
 }
 
+// hasFatalErrors reports whether workers report them. A world in which shards work leaves them out, unless it can resume a parked shard.
+func (w *World) hasFatalErrors() bool { return w.Workers > 0 && (w.Work == 0 || w.allows(doResume)) }
+
 func (a action) isFatalStop() bool { return a.kind == doReport && a.c == fatalMarker }
 
 func (w *World) groupCreation() scriptedCommand {
@@ -120,6 +123,8 @@ func (w *World) buildForGroup(sh *shape, a action) (scriptedCommand, bool) {
 		c = scriptedCommand{command: &fsm.RemoveGroup{Name: feedName}, line: "remove-group " + feedName}
 	case a.isFatalStop():
 		c = w.buildFatalStop(&sh.rows[a.dispatcher()])
+	default:
+		return w.buildForGroupBarrier(sh, a)
 	}
 	return c, c.command != nil
 }
@@ -149,5 +154,5 @@ func (w *World) checkGroup(before, after *shape, a action) error {
 			return violation("a shard's failure stays local", "dispatcher %d is now %s", row.ID, row.Phase)
 		}
 	}
-	return nil
+	return checkArrivals(before, after)
 }

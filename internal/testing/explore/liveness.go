@@ -16,7 +16,7 @@ func (t *stepper) progress(s *state, a action) bool {
 	//exhaustive:ignore
 	switch a.kind {
 	case doAdd, doWarm, doHandOver, doRegister, doResume, doExpire, doReport, doBarrierReport, doBarrierAll, doAdvance, doTick, doExpireLate,
-		nodeLapses, proposeExpiry, nodeLands, doWait,
+		nodeLapses, proposeExpiry, nodeLands, doWait, doArrive, doActed, nodeArrives,
 		nodeStarts, nodeToldStop, nodeBuilt, nodeAcked, nodeAdvances, nodeBegins, nodeWrites, nodePasses, nodeUnblocks:
 		return true
 	case doDecide: // an administrator eventually decides correctly
@@ -53,7 +53,7 @@ func (t *stepper) quiescent(s *state) bool {
 			return false
 		}
 		r := s.recordOf(int8(d))
-		if r == nil || r.phase != running || len(t.world.Track) > 0 && int(r.at) != len(t.world.Track)-1 {
+		if r == nil || r.phase != running || r.shard.waitsAt != 0 || len(t.world.Track) > 0 && int(r.at) != len(t.world.Track)-1 {
 			return false
 		}
 	}

@@ -45,6 +45,8 @@ type edge struct {
 	replaced [maxNodes]bool
 	// unchanged is set if the state is the same, including its counters.
 	unchanged bool
+	// completed is the group's barrier that the command has completed, or nil.
+	completed *groupBarrierShape
 	// err is the violation that the transition causes, if any.
 	err error
 }

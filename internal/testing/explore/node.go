@@ -58,6 +58,7 @@ type record struct {
 	// which a write or pass order may be in flight.
 	barrier     barrierPhase
 	write, pass uint8
+	shard       shardRecord
 	// Start orders were issued in [starts, startsEnd) and stop orders in [stops, stopsEnd). ended is the first mark at which
 	// the placement was no longer current.
 	starts, startsEnd, stops, stopsEnd, ended mark
@@ -201,7 +202,7 @@ func (n *node) clear(r *record, rules *NodeRules) {
 		*r = record{row: -1}
 	}
 	if r.phase.ended() || n.fenced {
-		r.write, r.pass = 0, 0
+		r.write, r.pass, r.shard.waitsAt = 0, 0, 0
 	}
 }
 

@@ -130,6 +130,10 @@ func (p *replayer) describe(sh *shape, a action) string {
 		return fmt.Sprintf("%s has stopped %s", name, what)
 	case nodeAdvances:
 		return fmt.Sprintf("%s writes rows in %s, up to %s", name, what, p.world.Track[r.at+1])
+	case nodeWorks:
+		return fmt.Sprintf("%s raises the counter of %s in %s", name, p.world.cellNames(1<<a.c), what)
+	case nodeArrives:
+		return fmt.Sprintf("%s arrives at the barrier in %s", name, what)
 	case nodeBegins:
 		return fmt.Sprintf("%s begins to write the barrier in %s", name, what)
 	case nodeWrites:

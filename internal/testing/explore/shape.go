@@ -22,6 +22,8 @@ type shape struct {
 	runningSets []runningSet
 	stragglers  []stragglerShape
 	writes      []fsm.BarrierOrder // the pending write orders
+	// groupBarriers are a group's barriers, newest first. The open one is also in open.
+	groupBarriers []groupBarrierShape
 	// onHold is set while placement is suspended after a restore, because nodes of earlier generations may still write.
 	onHold bool
 }
@@ -41,6 +43,8 @@ type nodeShape struct {
 	drained     bool
 	// setHash is the hash of the incarnation's running set.
 	setHash uint64
+	// barrierAction is that of a worker's order about its group's newest barrier.
+	barrierAction fsm.BarrierAction
 }
 
 type tableShape struct {
@@ -58,6 +62,8 @@ type rowShape struct {
 	cells cells
 	// write and pass are the barriers (index + 1) that the dispatcher is ordered to write and to pass, or 0.
 	write, pass uint8
+	// hold is the number of the barrier at which a shard's start order holds it, or 0.
+	hold uint8
 	// earlier is the epoch of the last placement in the dispatcher's history, or zero.
 	earlier fsm.Epoch
 }
@@ -100,6 +106,7 @@ func (w *World) shapeOf(s *fsm.State) *shape {
 		sh.stragglers = append(sh.stragglers, stragglerShape{straggler, working})
 	}
 	w.readOrders(s, sh)
+	w.readGroupBarriers(s, sh)
 	return sh
 }
 
@@ -117,7 +124,7 @@ func (sh *shape) readRunningSets(s *fsm.State) {
 
 // readOrders records each placement's barrier orders.
 func (w *World) readOrders(s *fsm.State, sh *shape) {
-	if len(sh.open) == 0 {
+	if len(sh.open) == 0 || w.Workers > 0 {
 		return
 	}
 	for i := range sh.nodes {

@@ -10,7 +10,8 @@ type state struct {
 	at    *fsmState
 	nodes [maxNodes]node
 	// done holds the track index up to which each cell is written to the sink. written and skipped are bit sets of the
-	// barriers that were written to the sink and skipped by an administrator.
+	// barriers that were written to the sink and skipped by an administrator. In a group, done holds the cells' counters,
+	// and written the barriers whose actions have committed.
 	done             [maxCells]uint8
 	written, skipped uint8
 	// backup is the backup in its restored form, or nil. restored counts the restores.
@@ -32,7 +33,9 @@ func (s *state) encode(w *World, c []byte) []byte {
 		n = s.backup.number
 		c = append(c, s.restored+1, byte(n), byte(n>>8), byte(n>>16), byte(n>>24))
 	}
-	if len(w.Track) == 0 {
+	if w.Work > 0 {
+		c = s.encodeWork(w, c)
+	} else if len(w.Track) == 0 {
 		return c
 	}
 	c = append(c, s.written, s.skipped)
@@ -165,7 +168,7 @@ func (s *state) placements(w *World, after *shape, e *edge) bool {
 			continue
 		}
 		n := &s.nodes[row.node]
-		r := record{row: int8(d), cells: row.cells, starts: n.latest() + 1, startsEnd: open, ended: open}
+		r := record{row: int8(d), cells: row.cells, starts: n.latest() + 1, startsEnd: open, ended: open, shard: shardRecord{waitsAt: row.hold}}
 		if n.past() > w.Remembered || !n.add(r) {
 			return false
 		}

@@ -105,7 +105,7 @@ func (t *stepper) reportActions(s *state, r *record, buf []action) []action {
 	d := uint8(r.row)
 	if r.ran {
 		buf = append(buf, action{kind: doReport, a: d, b: uint8(fsm.ReportRunning)})
-		buf = t.barrierReportActions(s, r, buf)
+		buf = r.shardReportActions(t.barrierReportActions(s, r, buf))
 	}
 	if r.owesBarrierReport(t.world, s.at.shape) {
 		return buf
@@ -114,7 +114,7 @@ func (t *stepper) reportActions(s *state, r *record, buf []action) []action {
 		switch end {
 		case stopped:
 			buf = append(buf, action{kind: doReport, a: d, b: uint8(fsm.ReportStopped), c: r.positionOperand()})
-			if t.world.Workers > 0 {
+			if t.world.hasFatalErrors() {
 				buf = append(buf, fatalStop(d))
 			}
 		case failed:
@@ -139,6 +139,8 @@ func (t *stepper) placementActions(s *state, r *record, i, j uint8, buf []action
 	case r.phase == building:
 		step(nodeBuilt)
 		step(nodeFails)
+	case r.phase == running && t.world.Work > 0:
+		buf = t.shardActions(s, r, i, j, buf)
 	case r.phase == running:
 		buf = t.runningActions(s, r, i, j, buf)
 	case r.row < 0: // ended, and the state machine knows
@@ -160,6 +162,9 @@ func (t *stepper) take(s *state, a action) (ok bool, err error) {
 		if !t.applyEdge(s, a, e) {
 			return false, nil
 		}
+		if e.completed != nil {
+			err = s.checkCompletion(t.world, e.completed)
+		}
 	case a.kind >= takeBackup:
 		err = t.restoreStep(s, a)
 	default:
@@ -175,13 +180,16 @@ func (t *stepper) take(s *state, a action) (ok bool, err error) {
 	if err := s.checkFailsafe(t.world); err != nil {
 		return true, err
 	}
+	if t.world.Work > 0 {
+		return true, s.checkWork(t.world)
+	}
 	return true, t.checkTrack(s)
 }
 
 // applyEdge updates the model for an applied command. It returns false if nothing changed or the world's bounds are
 // exceeded.
 func (t *stepper) applyEdge(s *state, a action, e *edge) bool {
-	told := false
+	told := s.hearResult(a, e)
 	if a.kind == doBarrierReport && e.reports[0] == fsm.BarrierPass {
 		r := s.recordOf(int8(a.a))
 		told = r.pass != a.b+1 && r.phase == running
@@ -262,6 +270,9 @@ func (t *stepper) nodeStep(s *state, a action) error {
 		r.phase = failed
 	case nodeStops:
 		r.phase, r.hasPosition = stopped, a.c == 1
+		if r.barrier == writes { // only a shard stops in the middle of one
+			r.barrier = waits
+		}
 	case nodeAcked:
 		t.acked(n, r)
 	default:
@@ -274,6 +285,7 @@ func (t *stepper) nodeStep(s *state, a action) error {
 func (t *stepper) starts(s *state, n *node, r *record) error {
 	r.phase = building
 	n.execute(r.starts)
+	s.startShard(r)
 	if len(t.world.Track) > 0 && r.row >= 0 {
 		r.from = uint8(t.world.trackIndex(s.at.shape.rows[r.row].Position))
 		r.at = r.from

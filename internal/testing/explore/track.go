@@ -135,6 +135,10 @@ func (t *stepper) runningActions(s *state, r *record, i, j uint8, buf []action) 
 
 // trackStep executes a step along the track.
 func (t *stepper) trackStep(s *state, r *record, a action) error {
+	if t.world.Work > 0 {
+		s.shardStep(r, a)
+		return nil
+	}
 	//exhaustive:ignore
 	switch a.kind {
 	case nodeAdvances:
@@ -196,6 +200,10 @@ func (s *state) reach(r *record) {
 // deduplicates, so writing it again has no effect.
 func (t *stepper) writeBarrier(s *state, r *record) error {
 	w := t.world
+	if w.Work > 0 {
+		s.commitAction(r)
+		return nil
+	}
 	i := w.blockingBarrier(&s.at.shape.tabs[s.at.shape.rows[r.row].table], r.at)
 	e := &w.Barriers[i]
 	if s.written&(1<<i) != 0 {
@@ -297,6 +305,9 @@ func (t *stepper) checkWriters(s *state) error {
 // watermarkActions advances the watermark to any track position up to the minimum over all running sets.
 func (t *stepper) watermarkActions(s *state, buf []action) []action {
 	w, sh := t.world, s.at.shape
+	if w.Work > 0 {
+		return t.shardWatermarkActions(s, buf)
+	}
 	least := len(w.Track) - 1
 	for d := range sh.rows {
 		row := &sh.rows[d]

@@ -23,6 +23,11 @@ type World struct {
 	Workers int
 	// Resizable gives the group a count; see resize.go.
 	Resizable bool
+	// Work, if not zero, is the number up to which the shards count, at most 3; see group_work.go.
+	Work uint8
+	// GroupBarriers is the number of barriers that the group can have, and Support what its workers do at them.
+	GroupBarriers int
+	Support       fsm.BarrierSupport
 	// Cells are the smallest pieces of key space: no two dispatchers may write one at once.
 	Cells []cell
 	// First holds the changefeed's initial tables, and Tables those that may be added or re-added.
@@ -190,6 +195,8 @@ func (w *World) choices(sh *shape, k kind) []action {
 		return each(len(sh.ops), k)
 	case doWarm, doFailWarmUp:
 		return warmUps(sh, k)
+	case doRequestBarrier, doCancelBarrier, doFindBarrier:
+		return w.groupBarrierChoices(sh, k)
 	case doForget:
 		return forgettable(sh)
 	case doReshard:
@@ -330,7 +337,7 @@ func (w *World) staleInputs(sh *shape) []action {
 			continue
 		}
 		all = append(all, action{kind: doReportStale, a: uint8(n)}, action{kind: doReportEnded, a: uint8(n)})
-		if len(w.Barriers) > 0 {
+		if len(w.Barriers)+w.GroupBarriers > 0 {
 			all = append(all, action{kind: doBarrierStale, a: uint8(n)})
 		}
 		if live(sh.nodes[n].status) {
@@ -347,7 +354,7 @@ func (w *World) staleInputs(sh *shape) []action {
 	for d := range sh.rows {
 		all = append(all, action{kind: doExpect, a: uint8(d)})
 	}
-	for i := range w.Track {
+	for i := range w.watermarks() {
 		if len(sh.runningSets) > 0 {
 			all = append(all, action{kind: doAdvanceStale, a: uint8(i)})
 		}

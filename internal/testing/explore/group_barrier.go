@@ -1,0 +1,232 @@
+package explore
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/weir-project/weir/fsm"
+)
+
+// This file has the state machine's side of a group's barriers: what a shape keeps of them, the commands, and the properties of a
+// transition. The workers' side is in group_work.go.
+
+// arrival is a shard's value at a barrier, which is the counters of its cells.
+type arrival struct {
+	dispatcher fsm.DispatcherID
+	epoch      fsm.Epoch
+	cells      cells
+	value      string
+}
+
+// groupBarrierShape is a group's open barrier, or the record of an ended one.
+type groupBarrierShape struct {
+	fsm.Barrier
+	// arrivals includes those of former owners, until they are final.
+	arrivals []arrival
+}
+
+func (b *groupBarrierShape) number() uint8 { return uint8(b.Key.At.TS) }
+
+// groupBarrier returns the group's barrier with that number, or the zero barrier.
+func (sh *shape) groupBarrier(number uint8) groupBarrierShape {
+	if i := len(sh.groupBarriers) - int(number); i >= 0 && number > 0 {
+		return sh.groupBarriers[i]
+	}
+	return groupBarrierShape{}
+}
+
+// newestBarrier returns the number of the group's newest barrier, or zero.
+func (sh *shape) newestBarrier() uint8 { return uint8(len(sh.groupBarriers)) }
+
+// readGroupBarriers records the group's barriers, and what the orders of each worker say about them.
+func (w *World) readGroupBarriers(s *fsm.State, sh *shape) {
+	if w.GroupBarriers == 0 {
+		return
+	}
+	for b := range s.GroupBarriers(&sh.feeds[0]) {
+		sh.groupBarriers = append(sh.groupBarriers, groupBarrierShape{b, w.storedArrivals(s, b)})
+	}
+	for i := range sh.nodes {
+		n := &sh.nodes[i]
+		for o := range s.BarrierOrders(n.incarnation) {
+			n.barrierAction = o.Action
+			for _, p := range o.Pairs {
+				sh.rows[sh.rank(p.Dispatcher)].write = uint8(o.Key.At.TS)
+			}
+		}
+		for o := range s.Orders(n.incarnation) {
+			if o.Work.Barrier.Action == fsm.ActionHold {
+				sh.rows[sh.rank(o.Dispatcher)].hold = uint8(o.Work.Barrier.Key.At.TS)
+			}
+		}
+	}
+}
+
+// storedArrivals also reads the values that are not final yet. Clients never see those, but states that differ in them are not equivalent.
+func (w *World) storedArrivals(s *fsm.State, b fsm.Barrier) (all []arrival) {
+	b.Arrived = 1
+	for a := range s.Arrivals(b) {
+		set := w.cellsOf(a.Shard, fsm.WholeTable())
+		if number, err := strconv.ParseUint(a.Shard, 10, 32); err == nil {
+			set = w.cellsOfShard(fsm.ShardKeys{Number: uint32(number), Count: a.Count})
+		}
+		all = append(all, arrival{a.Dispatcher, a.Epoch, set, a.Value})
+	}
+	return all
+}
+
+// groupBarriers omits the values of an ended barrier, which checkArrivals and checkCompletion have seen. Repeated splits can leave any
+// number of values of deleted shards before the arrivals are final, so it encodes only whether there are some.
+func (c *canon) groupBarriers(sh *shape) {
+	for i := range sh.groupBarriers {
+		b := &sh.groupBarriers[i]
+		c.num(int(b.Result))
+		if b.Status == fsm.BarrierEnded {
+			continue
+		}
+		c.bool(b.Requested())
+		c.bool(b.Canceling)
+		orphans := false
+		for _, a := range b.arrivals {
+			if b.Arrived == 0 && sh.rank(a.dispatcher) < 0 {
+				orphans = true
+				continue
+			}
+			c.num(int(a.cells))
+			c.text(a.value)
+		}
+		c.num(0)
+		c.bool(orphans)
+	}
+}
+
+// groupBarrierChoices returns the actions that open or cancel a barrier.
+func (w *World) groupBarrierChoices(sh *shape, k kind) (all []action) {
+	switch {
+	case k == doCancelBarrier:
+		return each(2*len(sh.open), k)
+	case int(sh.newestBarrier()) == w.GroupBarriers:
+		return nil
+	case k == doRequestBarrier:
+		return each(1, k)
+	}
+	for d := range sh.rows {
+		if sh.rows[d].HasRun {
+			all = append(all, action{kind: k, a: uint8(d)})
+		}
+	}
+	return all
+}
+
+func barrierName(number uint8) string { return fmt.Sprintf("b%d", number) }
+
+// buildForGroupBarrier returns false if the action is not about a group's barrier.
+func (w *World) buildForGroupBarrier(sh *shape, a action) (c scriptedCommand, ok bool) {
+	next := barrierName(sh.newestBarrier() + 1)
+	switch {
+	case w.GroupBarriers == 0:
+	case a.kind == doRequestBarrier:
+		c = scriptedCommand{command: &fsm.RequestBarrier{Group: feedName, Name: next}, line: "request-barrier " + feedName + " " + next}
+	case a.kind == doCancelBarrier:
+		m := &fsm.CancelBarrier{Group: feedName, Name: barrierName(sh.newestBarrier()), Force: a.a == 1}
+		c = scriptedCommand{command: m, line: fmt.Sprintf("cancel-barrier %s %s force=%t", feedName, m.Name, m.Force)}
+	case a.kind == doBarrierStale:
+		c = w.buildShardReports(sh, a.node(), sh.staleShardReports(a.node())...)
+	case a.kind == doFindBarrier || a.kind == doArrive || a.kind == doActed:
+		row := &sh.rows[a.dispatcher()]
+		c = w.buildShardReports(sh, row.node, sh.shardReport(a, fsm.Pair{Dispatcher: row.ID, Epoch: row.Epoch}))
+	}
+	return c, c.command != nil
+}
+
+func (sh *shape) shardReport(a action, p fsm.Pair) fsm.BarrierReport {
+	r := fsm.BarrierReport{Pairs: []fsm.Pair{p}}
+	if a.kind == doFindBarrier {
+		r.What, r.Name = fsm.BarrierReportFound, barrierName(sh.newestBarrier()+1)
+		return r
+	}
+	r.Key = sh.feeds[0].BarrierKey(uint64(a.b))
+	if a.kind == doArrive {
+		r.What, r.Values = fsm.BarrierReportWaiting, []string{counters(a.c).String()}
+	} else {
+		r.What, r.Permission = fsm.BarrierReportWritten, sh.groupBarrier(a.b).Permission
+	}
+	return r
+}
+
+// staleShardReports returns every report from a node that must be ignored: for old epochs, for other nodes' placements, and the
+// results of actions without the permission.
+func (sh *shape) staleShardReports(node int) (all []fsm.BarrierReport) {
+	number := sh.newestBarrier()
+	for d := range sh.rows {
+		row := &sh.rows[d]
+		for _, k := range [...]kind{doArrive, doActed, doFindBarrier} {
+			a := action{kind: k, b: number}
+			all = append(all, sh.shardReport(a, fsm.Pair{Dispatcher: row.ID, Epoch: sh.staleEpoch(row)}))
+			if row.placed() && (row.node != node || k == doActed && row.write == 0) {
+				all = append(all, sh.shardReport(a, fsm.Pair{Dispatcher: row.ID, Epoch: row.Epoch}))
+			}
+		}
+	}
+	return all
+}
+
+func (w *World) buildShardReports(sh *shape, node int, reports ...fsm.BarrierReport) scriptedCommand {
+	m := &fsm.ReportBarrier{Node: w.nodeName(node), Incarnation: sh.nodes[node].incarnation, Reports: reports}
+	from, lines := fmt.Sprintf("%s#%s", m.Node, m.Incarnation), make([]string, len(reports))
+	for i := range reports {
+		r := &reports[i]
+		pair := fmt.Sprintf("%s@%s", dispatcherName(r.Pairs[0].Dispatcher), r.Pairs[0].Epoch)
+		//exhaustive:ignore
+		switch r.What {
+		case fsm.BarrierReportFound:
+			lines[i] = fmt.Sprintf("find-barrier %s %s %s", from, r.Name, pair)
+		case fsm.BarrierReportWaiting:
+			lines[i] = fmt.Sprintf("arrive %s %s %d %s values=%s", from, feedName, r.Key.At.TS, pair, r.Values[0])
+		default:
+			lines[i] = fmt.Sprintf("say %s written %s ddl@%d %s perm=%d", from, feedName, r.Key.At.TS, pair, r.Permission)
+		}
+	}
+	return scriptedCommand{command: m, line: strings.Join(lines, "\n")}
+}
+
+// checkArrivals checks that when the arrivals become final, each shard has exactly one, from its current placement. They never
+// change afterwards.
+func checkArrivals(before, after *shape) error {
+	was, is := before.groupBarrier(after.newestBarrier()), after.groupBarrier(after.newestBarrier())
+	if is.Arrived == 0 {
+		return nil
+	}
+	if was.Arrived != 0 {
+		if !slices.Equal(was.arrivals, is.arrivals) {
+			return violation("final arrivals never change", "those of barrier %s were %v, and are %v", is.Name, was.arrivals, is.arrivals)
+		}
+		return nil
+	}
+	shards := 0
+	for d := range after.rows {
+		row := &after.rows[d]
+		if row.Leaving {
+			continue
+		}
+		shards++
+		if !slices.ContainsFunc(is.arrivals, func(a arrival) bool { return a.dispatcher == row.ID && a.epoch == row.Epoch }) {
+			return violation("every arrival is by the current owner", "barrier %s has none from that of dispatcher %d", is.Name, row.ID)
+		}
+	}
+	if len(is.arrivals) != shards || int(is.Arrived) != shards {
+		return violation("every arrival is by the current owner", "barrier %s has %d arrivals from %d shards", is.Name, len(is.arrivals), shards)
+	}
+	return nil
+}
+
+// completedBarrier returns the group's barrier that a transition has completed, or nil.
+func completedBarrier(before, after *shape) *groupBarrierShape {
+	number := after.newestBarrier()
+	if after.groupBarrier(number).Result != fsm.BarrierWritten || before.groupBarrier(number).Result == fsm.BarrierWritten {
+		return nil
+	}
+	return &after.groupBarriers[0]
+}

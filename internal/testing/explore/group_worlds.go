@@ -1,0 +1,65 @@
+package explore
+
+import "github.com/weir-project/weir/fsm"
+
+// These are the worlds of a group's barriers and of its watermark. A counter that rises once is enough for a barrier, because that
+// write can come at any time.
+
+func groupBarrierMoveWorld() *World {
+	return &World{
+		Name: "group barrier with moves",
+		Bounds: "2 shards that work, and move at any point of a requested barrier with an action; 2 workers, of which 1 is lost at any " +
+			"time",
+		Nodes: 2, Workers: 2, Cells: []cell{whole("a"), whole("b")}, First: []fsm.TableSpec{{Name: "a"}, {Name: "b"}}, MaxDispatchers: 2,
+		Work: 1, GroupBarriers: 1, Support: fsm.BarriersAct,
+		Requests: []kind{doAdd, doMove, doRequestBarrier},
+		Losses:   true, Lost: 1,
+	}
+}
+
+func groupBarrierSplitWorld() *World {
+	return &World{
+		Short: true,
+		Name:  "group barrier with splits",
+		Bounds: "1 shard that works, and is split into 2 and merged again at any point of a requested barrier with an action; 1 worker, " +
+			"lost at any time; canceled operators",
+		Nodes: 1, Workers: 1, Resizable: true, Cells: []cell{whole("even"), whole("odd")}, MaxDispatchers: 2,
+		Work: 1, GroupBarriers: 1, Support: fsm.BarriersAct,
+		Requests: []kind{doAdd, doReshard, doCancel, doRegister, doRequestBarrier},
+		Losses:   true, Remembered: 1,
+	}
+}
+
+func groupBarrierCancelWorld() *World {
+	w := groupBarrierMoveWorld()
+	w.Name = "canceled group barrier"
+	w.Bounds = "2 shards that work, on 1 worker that is lost at any time; a requested barrier with an action, canceled with and without " +
+		"force; fatal errors, pauses"
+	w.Nodes, w.Workers = 1, 1
+	w.Requests = []kind{doAdd, doPause, doResume, doRegister, doRequestBarrier, doCancelBarrier}
+	return w
+}
+
+func groupBarrierSeriesWorld() *World {
+	w := groupBarrierMoveWorld()
+	w.Name = "group barriers without an action"
+	w.Bounds = "2 shards that work, of which 1 is added and removed at any time; 1 worker; 2 barriers that shards find or that are " +
+		"canceled; late arrivals"
+	w.Nodes, w.Workers, w.Losses, w.GroupBarriers, w.Support = 1, 1, false, 2, fsm.BarriersArrive
+	w.Tables = w.First[1:]
+	w.Requests = []kind{doAdd, doDropTable, doAddTable, doFindBarrier, doCancelBarrier}
+	return w
+}
+
+func groupWatermarkWorld() *World {
+	return &World{
+		Short: true,
+		Name:  "group watermark",
+		Bounds: "1 shard that counts to 2, and is moved, split into 2 and merged again; 2 workers, of which 1 is lost at any time; the " +
+			"watermark raised whenever the workers allow it",
+		Nodes: 2, Workers: 2, Resizable: true, Cells: []cell{whole("even"), whole("odd")}, MaxDispatchers: 2,
+		Work:     2,
+		Requests: []kind{doAdd, doMove, doReshard, doAdvance},
+		Losses:   true, Lost: 1, Remembered: 1,
+	}
+}
