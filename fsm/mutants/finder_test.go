@@ -32,6 +32,8 @@ const (
 	replicas = "./raftnode"
 	nodes    = "./dispatcher"
 
+	modelChecker = "./internal/testing/explore"
+
 	randomSchedules = "TestRandomSchedules"
 	randomWorlds    = "TestRandomWorlds"
 )
@@ -51,6 +53,11 @@ func byCluster(pkg, test string, catchers ...string) finder {
 	return finder{pkg: pkg, test: test, catchers: catchers}
 }
 
+// byModel runs a test of the model checker. The catchers name the violated property.
+func byModel(test string, catchers ...string) finder {
+	return byCluster(modelChecker, test, catchers...)
+}
+
 // byRun runs the jepsen program with the given arguments.
 func byRun(run string, catchers ...string) finder { return finder{run: run, catchers: catchers} }
 
@@ -65,6 +72,8 @@ func (f *finder) level() string {
 		return "worlds"
 	case f.pkg == clusters:
 		return "clusters"
+	case f.pkg == modelChecker:
+		return "model checking"
 	case f.pkg == nodes:
 		return "nodes"
 	default:

@@ -14,7 +14,7 @@ type seededBug struct {
 }
 
 func seededBugs() []seededBug {
-	all := slices.Concat(replicaBugs(), serverBugs(), nodeBugs(), processBugs(), availabilityBugs())
+	all := slices.Concat(replicaBugs(), serverBugs(), nodeBugs(), processBugs(), availabilityBugs(), groupBarrierBugs())
 	for i := range all {
 		all[i].number = i + 1
 	}
