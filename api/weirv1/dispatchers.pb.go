@@ -379,7 +379,9 @@ type Progress struct {
 	// The cursors that a shard has opened and that its Work.cursors lacks, in the same form.
 	Cursors string `protobuf:"bytes,19,opt,name=cursors,proto3" json:"cursors,omitempty"`
 	// How long a shard's work has waited, as its application has last measured. It is apart from lag_ms, which also steers the scheduler.
-	ShardLagMs    *uint64 `protobuf:"varint,20,opt,name=shard_lag_ms,json=shardLagMs,proto3,oneof" json:"shard_lag_ms,omitempty"`
+	ShardLagMs *uint64 `protobuf:"varint,20,opt,name=shard_lag_ms,json=shardLagMs,proto3,oneof" json:"shard_lag_ms,omitempty"`
+	// A transaction of a shard has been open for 4 s or more. The scheduler does not interrupt such a shard for an optimization.
+	LongWrite     bool `protobuf:"varint,21,opt,name=long_write,json=longWrite,proto3" json:"long_write,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -552,6 +554,13 @@ func (x *Progress) GetShardLagMs() uint64 {
 		return *x.ShardLagMs
 	}
 	return 0
+}
+
+func (x *Progress) GetLongWrite() bool {
+	if x != nil {
+		return x.LongWrite
+	}
+	return false
 }
 
 // PlacementRecord is an ended placement in a dispatcher's ownership history.
@@ -1159,7 +1168,7 @@ const file_weir_v1_dispatchers_proto_rawDesc = "" +
 	"\roperator_text\x18\x18 \x01(\tR\foperatorText\x12\x1f\n" +
 	"\vpinned_node\x18\x19 \x01(\tR\n" +
 	"pinnedNode\x12\x14\n" +
-	"\x05shard\x18\x1a \x01(\bR\x05shard\"\x9b\x05\n" +
+	"\x05shard\x18\x1a \x01(\bR\x05shard\"\xba\x05\n" +
 	"\bProgress\x12\x1e\n" +
 	"\n" +
 	"dispatcher\x18\x01 \x01(\x04R\n" +
@@ -1189,7 +1198,9 @@ const file_weir_v1_dispatchers_proto_rawDesc = "" +
 	"\x05stall\x18\x12 \x01(\v2\x13.weir.v1.ErrorPartsR\x05stall\x12\x18\n" +
 	"\acursors\x18\x13 \x01(\tR\acursors\x12%\n" +
 	"\fshard_lag_ms\x18\x14 \x01(\x04H\x00R\n" +
-	"shardLagMs\x88\x01\x01B\x0f\n" +
+	"shardLagMs\x88\x01\x01\x12\x1d\n" +
+	"\n" +
+	"long_write\x18\x15 \x01(\bR\tlongWriteB\x0f\n" +
 	"\r_shard_lag_ms\"\xb4\x03\n" +
 	"\x0fPlacementRecord\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x14\n" +
