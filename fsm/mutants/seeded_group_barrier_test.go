@@ -42,7 +42,7 @@ func groupBarrierBugs() []seededBug {
 				file: "fsm/watermark.go", old: "if k, ok := d.withoutMinimum.first(feed.ID); ok {",
 				new: "if k, ok := d.withoutMinimum.first(feed.ID); ok && !feed.IsGroup() {",
 			},
-			workload: working, fault: "moves, splits and an expiry",
+			workload: working, fault: "splits and expiries",
 			show: byModel("TestGroupWatermarkPassesNoShard", "the watermark never passes a shard"),
 		},
 	}

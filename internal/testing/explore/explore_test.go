@@ -31,7 +31,7 @@ func TestGroupBarriersRaceWithMoves(t *testing.T) { requireNoViolation(t, groupB
 
 func TestGroupBarriersRaceWithSplits(t *testing.T) { requireNoViolation(t, groupBarrierSplitWorld()) }
 
-func TestGroupWatermarkPassesNoShard(t *testing.T) { requireNoViolation(t, groupWatermarkWorld()) }
+func TestGroupWatermarkPassesNoShard(t *testing.T) { requireNoViolation(t, groupWatermarkSplitWorld()) }
 
 func requireNoViolation(t *testing.T, w *World) {
 	t.Helper()

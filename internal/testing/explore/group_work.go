@@ -145,8 +145,8 @@ func (s *state) hearResult(a action, e *edge) bool {
 	return true
 }
 
-// shardWatermarkActions advances the watermark to any number that all placements in running sets have reached. The other shards
-// report nothing.
+// shardWatermarkActions proposes any number that all placements in running sets have reached, even one below the watermark. The other
+// shards report nothing.
 func (t *stepper) shardWatermarkActions(s *state, buf []action) []action {
 	sh, least := s.at.shape, t.world.Work
 	for d := range sh.rows {
@@ -154,7 +154,7 @@ func (t *stepper) shardWatermarkActions(s *state, buf []action) []action {
 			least = min(least, s.lowestCounter(t.world, sh.rows[d].cells))
 		}
 	}
-	for to := uint8(sh.feeds[0].Watermark.TS) + 1; to <= least; to++ {
+	for to := range least + 1 {
 		buf = append(buf, action{kind: doAdvance, a: to})
 	}
 	return buf

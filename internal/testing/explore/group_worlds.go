@@ -19,8 +19,7 @@ func groupBarrierMoveWorld() *World {
 
 func groupBarrierSplitWorld() *World {
 	return &World{
-		Short: true,
-		Name:  "group barrier with splits",
+		Name: "group barrier with splits",
 		Bounds: "1 shard that works, and is split into 2 and merged again at any point of a requested barrier with an action; 1 worker, " +
 			"lost at any time; canceled operators",
 		Nodes: 1, Workers: 1, Resizable: true, Cells: []cell{whole("even"), whole("odd")}, MaxDispatchers: 2,
@@ -32,7 +31,7 @@ func groupBarrierSplitWorld() *World {
 
 func groupBarrierCancelWorld() *World {
 	w := groupBarrierMoveWorld()
-	w.Name = "canceled group barrier"
+	w.Name, w.Short = "canceled group barrier", true
 	w.Bounds = "2 shards that work, on 1 worker that is lost at any time; a requested barrier with an action, canceled with and without " +
 		"force; fatal errors, pauses"
 	w.Nodes, w.Workers = 1, 1
@@ -51,15 +50,22 @@ func groupBarrierSeriesWorld() *World {
 	return w
 }
 
-func groupWatermarkWorld() *World {
-	return &World{
-		Short: true,
-		Name:  "group watermark",
-		Bounds: "1 shard that counts to 2, and is moved, split into 2 and merged again; 2 workers, of which 1 is lost at any time; the " +
-			"watermark raised whenever the workers allow it",
-		Nodes: 2, Workers: 2, Resizable: true, Cells: []cell{whole("even"), whole("odd")}, MaxDispatchers: 2,
-		Work:     2,
-		Requests: []kind{doAdd, doMove, doReshard, doAdvance},
-		Losses:   true, Lost: 1, Remembered: 1,
-	}
+func groupWatermarkSplitWorld() *World {
+	w := groupBarrierSplitWorld()
+	w.Name, w.Short = "group watermark with splits", true
+	w.Bounds = "1 shard that counts to 2, and is split into 2 and merged again; 1 worker, lost at any time; proposals of any watermark " +
+		"that the worker allows"
+	w.Work, w.GroupBarriers = 2, 0
+	w.Requests = []kind{doAdd, doReshard, doRegister, doAdvance}
+	return w
+}
+
+func groupWatermarkMoveWorld() *World {
+	w := groupBarrierMoveWorld()
+	w.Name = "group watermark with moves"
+	w.Bounds = "2 shards that count to 2, and move; 2 workers, of which 1 is lost at any time; proposals of any watermark that the " +
+		"workers allow"
+	w.Work, w.GroupBarriers = 2, 0
+	w.Requests = []kind{doAdd, doMove, doAdvance}
+	return w
 }

@@ -9,7 +9,8 @@ func Worlds() []*World {
 		shardWorld(), twoShardsWorld(), warmUpWorld(), resizeWorld(), resizeRestoreWorld(), failsafeWorld(),
 		barrierWorld(), decisionWorld(), syncWorld(), chainWorld(), barrierSplitWorld(), barrierMoveWorld(), barrierMovesWorld(), syncMoveWorld(),
 		moveWorld(), splitWorld(), restoreWorld(), lateTableWorld(), syncSkipWorld(),
-		groupBarrierSplitWorld(), groupWatermarkWorld(), groupBarrierCancelWorld(), groupBarrierSeriesWorld(), groupBarrierMoveWorld(),
+		groupBarrierCancelWorld(), groupBarrierSeriesWorld(), groupBarrierSplitWorld(), groupBarrierMoveWorld(),
+		groupWatermarkSplitWorld(), groupWatermarkMoveWorld(),
 	}
 }
 
