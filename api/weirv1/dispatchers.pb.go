@@ -126,7 +126,9 @@ type Dispatcher struct {
 	// The only node on which it may be placed; empty unless it is pinned.
 	PinnedNode string `protobuf:"bytes,25,opt,name=pinned_node,json=pinnedNode,proto3" json:"pinned_node,omitempty"`
 	// This is a shard: changefeed is the name of its group, and table is its own name. It has no keys and no position.
-	Shard         bool `protobuf:"varint,26,opt,name=shard,proto3" json:"shard,omitempty"`
+	Shard bool `protobuf:"varint,26,opt,name=shard,proto3" json:"shard,omitempty"`
+	// A shard's recent load per second, rounded to an integer. Only the leader knows it.
+	LoadPerSecond uint64 `protobuf:"varint,27,opt,name=load_per_second,json=loadPerSecond,proto3" json:"load_per_second,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -341,6 +343,13 @@ func (x *Dispatcher) GetShard() bool {
 		return x.Shard
 	}
 	return false
+}
+
+func (x *Dispatcher) GetLoadPerSecond() uint64 {
+	if x != nil {
+		return x.LoadPerSecond
+	}
+	return 0
 }
 
 // Progress is a dispatcher's replication progress. The leader keeps it in memory; it is not replicated.
@@ -1135,7 +1144,7 @@ var File_weir_v1_dispatchers_proto protoreflect.FileDescriptor
 
 const file_weir_v1_dispatchers_proto_rawDesc = "" +
 	"\n" +
-	"\x19weir/v1/dispatchers.proto\x12\aweir.v1\x1a\x14weir/v1/common.proto\"\x8c\x06\n" +
+	"\x19weir/v1/dispatchers.proto\x12\aweir.v1\x1a\x14weir/v1/common.proto\"\xb4\x06\n" +
 	"\n" +
 	"Dispatcher\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1e\n" +
@@ -1168,7 +1177,8 @@ const file_weir_v1_dispatchers_proto_rawDesc = "" +
 	"\roperator_text\x18\x18 \x01(\tR\foperatorText\x12\x1f\n" +
 	"\vpinned_node\x18\x19 \x01(\tR\n" +
 	"pinnedNode\x12\x14\n" +
-	"\x05shard\x18\x1a \x01(\bR\x05shard\"\xba\x05\n" +
+	"\x05shard\x18\x1a \x01(\bR\x05shard\x12&\n" +
+	"\x0fload_per_second\x18\x1b \x01(\x04R\rloadPerSecond\"\xba\x05\n" +
 	"\bProgress\x12\x1e\n" +
 	"\n" +
 	"dispatcher\x18\x01 \x01(\x04R\n" +

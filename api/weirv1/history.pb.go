@@ -46,7 +46,9 @@ type HistoryEvent struct {
 	// The log entry that caused it, which may have been compacted since; 0 if none did.
 	Index uint64 `protobuf:"varint,14,opt,name=index,proto3" json:"index,omitempty"`
 	// Number of similar events that this one stands for, if more than one.
-	Count         uint32 `protobuf:"varint,15,opt,name=count,proto3" json:"count,omitempty"`
+	Count uint32 `protobuf:"varint,15,opt,name=count,proto3" json:"count,omitempty"`
+	// The shards that a failover or another operation has affected, up to 100. The summary has their number.
+	Shards        []string `protobuf:"bytes,16,rep,name=shards,proto3" json:"shards,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -184,6 +186,13 @@ func (x *HistoryEvent) GetCount() uint32 {
 		return x.Count
 	}
 	return 0
+}
+
+func (x *HistoryEvent) GetShards() []string {
+	if x != nil {
+		return x.Shards
+	}
+	return nil
 }
 
 // ListEventsRequest requests a page of events.
@@ -764,7 +773,7 @@ var File_weir_v1_history_proto protoreflect.FileDescriptor
 
 const file_weir_v1_history_proto_rawDesc = "" +
 	"\n" +
-	"\x15weir/v1/history.proto\x12\aweir.v1\x1a\x14weir/v1/common.proto\x1a\x16weir/v1/overview.proto\"\x83\x03\n" +
+	"\x15weir/v1/history.proto\x12\aweir.v1\x1a\x14weir/v1/common.proto\x1a\x16weir/v1/overview.proto\"\x9b\x03\n" +
 	"\fHistoryEvent\x12\x17\n" +
 	"\aunix_ms\x18\x01 \x01(\x03R\x06unixMs\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12-\n" +
@@ -783,7 +792,8 @@ const file_weir_v1_history_proto_rawDesc = "" +
 	"\x04node\x18\f \x01(\tR\x04node\x12\x16\n" +
 	"\x06server\x18\r \x01(\tR\x06server\x12\x14\n" +
 	"\x05index\x18\x0e \x01(\x04R\x05index\x12\x14\n" +
-	"\x05count\x18\x0f \x01(\rR\x05count\"\xc6\x02\n" +
+	"\x05count\x18\x0f \x01(\rR\x05count\x12\x16\n" +
+	"\x06shards\x18\x10 \x03(\tR\x06shards\"\xc6\x02\n" +
 	"\x11ListEventsRequest\x12(\n" +
 	"\x04read\x18\x01 \x01(\v2\x14.weir.v1.ReadOptionsR\x04read\x12\"\n" +
 	"\rsince_unix_ms\x18\x02 \x01(\x03R\vsinceUnixMs\x12\"\n" +

@@ -132,8 +132,10 @@ func (x *SetLagThresholdResponse) GetHeader() *ResponseHeader {
 type ListTroubledSpansRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Read  *ReadOptions           `protobuf:"bytes,1,opt,name=read,proto3" json:"read,omitempty"`
-	// Filter by name, if set.
-	Changefeed    string `protobuf:"bytes,2,opt,name=changefeed,proto3" json:"changefeed,omitempty"`
+	// Filter by the name of a changefeed or a group, if set.
+	Changefeed string `protobuf:"bytes,2,opt,name=changefeed,proto3" json:"changefeed,omitempty"`
+	// Also list the shards that run but do not work, as lagging or stalled.
+	IncludeGroups bool `protobuf:"varint,3,opt,name=include_groups,json=includeGroups,proto3" json:"include_groups,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -180,6 +182,13 @@ func (x *ListTroubledSpansRequest) GetChangefeed() string {
 		return x.Changefeed
 	}
 	return ""
+}
+
+func (x *ListTroubledSpansRequest) GetIncludeGroups() bool {
+	if x != nil {
+		return x.IncludeGroups
+	}
+	return false
 }
 
 // ListTroubledSpansResponse holds the ids of up to 200,000 dispatchers, by the states of TableStatus.
@@ -269,12 +278,13 @@ const file_weir_v1_monitoring_proto_rawDesc = "" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12(\n" +
 	"\x10lag_threshold_ms\x18\x03 \x01(\x04R\x0elagThresholdMs\"J\n" +
 	"\x17SetLagThresholdResponse\x12/\n" +
-	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\"d\n" +
+	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\"\x8b\x01\n" +
 	"\x18ListTroubledSpansRequest\x12(\n" +
 	"\x04read\x18\x01 \x01(\v2\x14.weir.v1.ReadOptionsR\x04read\x12\x1e\n" +
 	"\n" +
 	"changefeed\x18\x02 \x01(\tR\n" +
-	"changefeed\"\xb4\x01\n" +
+	"changefeed\x12%\n" +
+	"\x0einclude_groups\x18\x03 \x01(\bR\rincludeGroups\"\xb4\x01\n" +
 	"\x19ListTroubledSpansResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x18\n" +
 	"\astalled\x18\x02 \x03(\x04R\astalled\x12\x18\n" +

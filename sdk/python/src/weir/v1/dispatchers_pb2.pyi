@@ -13,7 +13,7 @@ PHASE_STOPPING: Phase
 PHASE_UNSPECIFIED: Phase
 
 class Dispatcher(_message.Message):
-    __slots__ = ["changefeed", "epoch", "epoch_text", "failures", "held_by", "id", "incarnation", "incarnation_text", "leaving", "node", "operator", "operator_text", "phase", "phase_at", "phase_ms", "pinned_node", "placed_at", "position", "progress", "schema", "shard", "span", "table", "table_id", "trigger", "waits"]
+    __slots__ = ["changefeed", "epoch", "epoch_text", "failures", "held_by", "id", "incarnation", "incarnation_text", "leaving", "load_per_second", "node", "operator", "operator_text", "phase", "phase_at", "phase_ms", "pinned_node", "placed_at", "position", "progress", "schema", "shard", "span", "table", "table_id", "trigger", "waits"]
     CHANGEFEED_FIELD_NUMBER: _ClassVar[int]
     EPOCH_FIELD_NUMBER: _ClassVar[int]
     EPOCH_TEXT_FIELD_NUMBER: _ClassVar[int]
@@ -23,6 +23,7 @@ class Dispatcher(_message.Message):
     INCARNATION_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_TEXT_FIELD_NUMBER: _ClassVar[int]
     LEAVING_FIELD_NUMBER: _ClassVar[int]
+    LOAD_PER_SECOND_FIELD_NUMBER: _ClassVar[int]
     NODE_FIELD_NUMBER: _ClassVar[int]
     OPERATOR_FIELD_NUMBER: _ClassVar[int]
     OPERATOR_TEXT_FIELD_NUMBER: _ClassVar[int]
@@ -49,6 +50,7 @@ class Dispatcher(_message.Message):
     incarnation: int
     incarnation_text: str
     leaving: bool
+    load_per_second: int
     node: str
     operator: int
     operator_text: str
@@ -66,7 +68,7 @@ class Dispatcher(_message.Message):
     table_id: int
     trigger: bool
     waits: bool
-    def __init__(self, id: _Optional[int] = ..., changefeed: _Optional[str] = ..., schema: _Optional[str] = ..., table: _Optional[str] = ..., table_id: _Optional[int] = ..., span: _Optional[_Union[_common_pb2.Span, _Mapping]] = ..., phase: _Optional[_Union[Phase, str]] = ..., node: _Optional[str] = ..., incarnation: _Optional[int] = ..., epoch: _Optional[int] = ..., operator: _Optional[int] = ..., held_by: _Optional[int] = ..., position: _Optional[_Union[_common_pb2.Position, _Mapping]] = ..., placed_at: _Optional[int] = ..., phase_at: _Optional[int] = ..., phase_ms: _Optional[int] = ..., failures: _Optional[int] = ..., progress: _Optional[_Union[Progress, _Mapping]] = ..., trigger: bool = ..., waits: bool = ..., leaving: bool = ..., incarnation_text: _Optional[str] = ..., epoch_text: _Optional[str] = ..., operator_text: _Optional[str] = ..., pinned_node: _Optional[str] = ..., shard: bool = ...) -> None: ...
+    def __init__(self, id: _Optional[int] = ..., changefeed: _Optional[str] = ..., schema: _Optional[str] = ..., table: _Optional[str] = ..., table_id: _Optional[int] = ..., span: _Optional[_Union[_common_pb2.Span, _Mapping]] = ..., phase: _Optional[_Union[Phase, str]] = ..., node: _Optional[str] = ..., incarnation: _Optional[int] = ..., epoch: _Optional[int] = ..., operator: _Optional[int] = ..., held_by: _Optional[int] = ..., position: _Optional[_Union[_common_pb2.Position, _Mapping]] = ..., placed_at: _Optional[int] = ..., phase_at: _Optional[int] = ..., phase_ms: _Optional[int] = ..., failures: _Optional[int] = ..., progress: _Optional[_Union[Progress, _Mapping]] = ..., trigger: bool = ..., waits: bool = ..., leaving: bool = ..., incarnation_text: _Optional[str] = ..., epoch_text: _Optional[str] = ..., operator_text: _Optional[str] = ..., pinned_node: _Optional[str] = ..., shard: bool = ..., load_per_second: _Optional[int] = ...) -> None: ...
 
 class GetDispatcherRequest(_message.Message):
     __slots__ = ["dispatcher", "read"]

@@ -8,7 +8,7 @@ from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Map
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class HistoryEvent(_message.Message):
-    __slots__ = ["by", "cause", "changefeed", "count", "group", "index", "kind", "next_step", "node", "reason", "server", "severity", "summary", "table", "unix_ms"]
+    __slots__ = ["by", "cause", "changefeed", "count", "group", "index", "kind", "next_step", "node", "reason", "server", "severity", "shards", "summary", "table", "unix_ms"]
     BY_FIELD_NUMBER: _ClassVar[int]
     CAUSE_FIELD_NUMBER: _ClassVar[int]
     CHANGEFEED_FIELD_NUMBER: _ClassVar[int]
@@ -21,6 +21,7 @@ class HistoryEvent(_message.Message):
     REASON_FIELD_NUMBER: _ClassVar[int]
     SERVER_FIELD_NUMBER: _ClassVar[int]
     SEVERITY_FIELD_NUMBER: _ClassVar[int]
+    SHARDS_FIELD_NUMBER: _ClassVar[int]
     SUMMARY_FIELD_NUMBER: _ClassVar[int]
     TABLE_FIELD_NUMBER: _ClassVar[int]
     UNIX_MS_FIELD_NUMBER: _ClassVar[int]
@@ -36,10 +37,11 @@ class HistoryEvent(_message.Message):
     reason: str
     server: str
     severity: _overview_pb2.Severity
+    shards: _containers.RepeatedScalarFieldContainer[str]
     summary: str
     table: str
     unix_ms: int
-    def __init__(self, unix_ms: _Optional[int] = ..., kind: _Optional[str] = ..., severity: _Optional[_Union[_overview_pb2.Severity, str]] = ..., reason: _Optional[str] = ..., summary: _Optional[str] = ..., cause: _Optional[str] = ..., next_step: _Optional[str] = ..., by: _Optional[str] = ..., changefeed: _Optional[str] = ..., group: _Optional[str] = ..., table: _Optional[str] = ..., node: _Optional[str] = ..., server: _Optional[str] = ..., index: _Optional[int] = ..., count: _Optional[int] = ...) -> None: ...
+    def __init__(self, unix_ms: _Optional[int] = ..., kind: _Optional[str] = ..., severity: _Optional[_Union[_overview_pb2.Severity, str]] = ..., reason: _Optional[str] = ..., summary: _Optional[str] = ..., cause: _Optional[str] = ..., next_step: _Optional[str] = ..., by: _Optional[str] = ..., changefeed: _Optional[str] = ..., group: _Optional[str] = ..., table: _Optional[str] = ..., node: _Optional[str] = ..., server: _Optional[str] = ..., index: _Optional[int] = ..., count: _Optional[int] = ..., shards: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ListEventsRequest(_message.Message):
     __slots__ = ["changefeed", "group", "kinds", "node", "only_problems", "page_size", "page_token", "read", "since_unix_ms", "until_unix_ms"]

@@ -14,7 +14,7 @@ _sym_db = _symbol_database.Default()
 from weir.v1 import common_pb2 as weir_dot_v1_dot_common__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18weir/v1/monitoring.proto\x12\x07weir.v1\x1a\x14weir/v1/common.proto\"h\n\x16SetLagThresholdRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x18\n\x10lag_threshold_ms\x18\x03 \x01(\x04\"B\n\x17SetLagThresholdResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\"R\n\x18ListTroubledSpansRequest\x12\"\n\x04read\x18\x01 \x01(\x0b\x32\x14.weir.v1.ReadOptions\x12\x12\n\nchangefeed\x18\x02 \x01(\t\"\x88\x01\n\x19ListTroubledSpansResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x0f\n\x07stalled\x18\x02 \x03(\x04\x12\x0f\n\x07lagging\x18\x03 \x03(\x04\x12\x0f\n\x07skipped\x18\x04 \x03(\x04\x12\x0f\n\x07\x63opying\x18\x05 \x03(\x04\x32\xbe\x01\n\nMonitoring\x12T\n\x0fSetLagThreshold\x12\x1f.weir.v1.SetLagThresholdRequest\x1a .weir.v1.SetLagThresholdResponse\x12Z\n\x11ListTroubledSpans\x12!.weir.v1.ListTroubledSpansRequest\x1a\".weir.v1.ListTroubledSpansResponseB0Z.github.com/weir-project/weir/api/weirv1;weirv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18weir/v1/monitoring.proto\x12\x07weir.v1\x1a\x14weir/v1/common.proto\"h\n\x16SetLagThresholdRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x18\n\x10lag_threshold_ms\x18\x03 \x01(\x04\"B\n\x17SetLagThresholdResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\"j\n\x18ListTroubledSpansRequest\x12\"\n\x04read\x18\x01 \x01(\x0b\x32\x14.weir.v1.ReadOptions\x12\x12\n\nchangefeed\x18\x02 \x01(\t\x12\x16\n\x0einclude_groups\x18\x03 \x01(\x08\"\x88\x01\n\x19ListTroubledSpansResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x0f\n\x07stalled\x18\x02 \x03(\x04\x12\x0f\n\x07lagging\x18\x03 \x03(\x04\x12\x0f\n\x07skipped\x18\x04 \x03(\x04\x12\x0f\n\x07\x63opying\x18\x05 \x03(\x04\x32\xbe\x01\n\nMonitoring\x12T\n\x0fSetLagThreshold\x12\x1f.weir.v1.SetLagThresholdRequest\x1a .weir.v1.SetLagThresholdResponse\x12Z\n\x11ListTroubledSpans\x12!.weir.v1.ListTroubledSpansRequest\x1a\".weir.v1.ListTroubledSpansResponseB0Z.github.com/weir-project/weir/api/weirv1;weirv1b\x06proto3')
 
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, globals())
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'weir.v1.monitoring_pb2', globals())
@@ -27,9 +27,9 @@ if _descriptor._USE_C_DESCRIPTORS == False:
   _SETLAGTHRESHOLDRESPONSE._serialized_start=165
   _SETLAGTHRESHOLDRESPONSE._serialized_end=231
   _LISTTROUBLEDSPANSREQUEST._serialized_start=233
-  _LISTTROUBLEDSPANSREQUEST._serialized_end=315
-  _LISTTROUBLEDSPANSRESPONSE._serialized_start=318
-  _LISTTROUBLEDSPANSRESPONSE._serialized_end=454
-  _MONITORING._serialized_start=457
-  _MONITORING._serialized_end=647
+  _LISTTROUBLEDSPANSREQUEST._serialized_end=339
+  _LISTTROUBLEDSPANSRESPONSE._serialized_start=342
+  _LISTTROUBLEDSPANSRESPONSE._serialized_end=478
+  _MONITORING._serialized_start=481
+  _MONITORING._serialized_end=671
 # @@protoc_insertion_point(module_scope)

@@ -7,12 +7,14 @@ from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Map
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class ListTroubledSpansRequest(_message.Message):
-    __slots__ = ["changefeed", "read"]
+    __slots__ = ["changefeed", "include_groups", "read"]
     CHANGEFEED_FIELD_NUMBER: _ClassVar[int]
+    INCLUDE_GROUPS_FIELD_NUMBER: _ClassVar[int]
     READ_FIELD_NUMBER: _ClassVar[int]
     changefeed: str
+    include_groups: bool
     read: _common_pb2.ReadOptions
-    def __init__(self, read: _Optional[_Union[_common_pb2.ReadOptions, _Mapping]] = ..., changefeed: _Optional[str] = ...) -> None: ...
+    def __init__(self, read: _Optional[_Union[_common_pb2.ReadOptions, _Mapping]] = ..., changefeed: _Optional[str] = ..., include_groups: bool = ...) -> None: ...
 
 class ListTroubledSpansResponse(_message.Message):
     __slots__ = ["copying", "header", "lagging", "skipped", "stalled"]
