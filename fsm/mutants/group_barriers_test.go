@@ -13,7 +13,8 @@ func groupBarrierMutants() []mutant {
 		caughtBy("group_barrier", "invariant 19", []mutant{
 			{
 				id: "two-group-barriers", breaks: "a second barrier opens while shards wait at the first",
-				file: groupBarrierFile, old: "if b, open := d.OpenGroupBarrier(group.ID); open {", new: "if b, open := d.OpenGroupBarrier(group.ID); open && b.Begun() {",
+				file: groupBarrierFile, old: "if b, open := d.OpenGroupBarrier(group.ID); open {",
+				new: "if b, open := d.OpenGroupBarrier(group.ID); open && b.Begun() {",
 			},
 			{
 				id: "group-barrier-repeated", breaks: "a repeated name runs the action again",

@@ -54,7 +54,8 @@ func groupIsolationMutants() []mutant {
 		},
 		{
 			id: "group-has-schema-changes", breaks: "a worker's report of a schema change blocks its group",
-			file: "fsm/barrier_report.go", old: "if feed.IsGroup() {\n\t\treturn d.answerShard(", new: "if feed.IsGroup() && r.Spec.Influence == 0 {\n\t\treturn d.answerShard(",
+			file: "fsm/barrier_report.go", old: "if feed.IsGroup() {\n\t\treturn d.answerShard(",
+			new: "if feed.IsGroup() && r.Spec.Influence == 0 {\n\t\treturn d.answerShard(",
 		},
 	}
 }

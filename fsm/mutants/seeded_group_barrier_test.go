@@ -11,7 +11,8 @@ func groupBarrierBugs() []seededBug {
 		{
 			mutant: mutant{
 				id: "arrival-without-owner-check", breaks: "an arrival counts although it is not from the shard's current owner",
-				file: "fsm/barrier_report.go", old: "if !ok || !matches(row, inc, p.Epoch) {", new: "if !ok || r.What != BarrierReportWaiting && !matches(row, inc, p.Epoch) {",
+				file: "fsm/barrier_report.go", old: "if !ok || !matches(row, inc, p.Epoch) {",
+				new: "if !ok || r.What != BarrierReportWaiting && !matches(row, inc, p.Epoch) {",
 			},
 			workload: working, fault: "reports of former owners", show: byModel(moves, "stale input changes nothing"),
 		},
