@@ -65,6 +65,9 @@ func (f *shardFaults) resizeTasks() []task {
 	if f.control { // an anomaly needs a change that meets a partition
 		pace /= 4
 	}
+	if f.barriers && f.options.Short { // its few barriers must meet different shards
+		pace /= 2
+	}
 	return []task{
 		every(200*time.Millisecond, func(ctx context.Context) {
 			_, _ = f.store.db.ExecContext(ctx, "SELECT produce($1)", outboxKeys) // the checker reads what was committed
