@@ -4,8 +4,10 @@ import importlib
 from typing import TYPE_CHECKING
 
 from weir._api import error_of
+from weir._arrival import Arrival, Barrier
+from weir._client import AsyncClient, Client
 from weir._config import TLS, Config, Failsafe, Lag
-from weir._errors import CountMismatch, Fatal, Fenced, NoLease, NotOwner, WeirError
+from weir._errors import BarrierCanceled, CountMismatch, Fatal, Fenced, NoLease, NotOwner, WeirError
 from weir._keys import Keys, key_hash, shard_of
 from weir._probes import serve_probes
 from weir._router import AsyncRouter, Owner, Router
@@ -15,9 +17,9 @@ from weir._version import VERSION as __version__
 from weir._worker import Worker
 
 __all__ = [
-    "TLS", "Assignment", "AsyncRouter", "Config", "CountMismatch", "Failsafe", "Fatal", "Fenced", "Keys", "Lag",
-    "NoLease", "NotOwner", "Owner", "Router", "Shard", "WeirError", "Worker", "__version__", "error_of", "key_hash",
-    "run", "serve", "serve_probes", "shard_of",
+    "TLS", "Arrival", "Assignment", "AsyncClient", "AsyncRouter", "Barrier", "BarrierCanceled", "Client", "Config",
+    "CountMismatch", "Failsafe", "Fatal", "Fenced", "Keys", "Lag", "NoLease", "NotOwner", "Owner", "Router", "Shard",
+    "WeirError", "Worker", "__version__", "error_of", "key_hash", "run", "serve", "serve_probes", "shard_of",
 ]
 
 if not TYPE_CHECKING:  # a type checker would accept every misspelled name

@@ -20,6 +20,14 @@ class CountMismatch(WeirError):
     """`Config.count` differs from the group's count, so this process would map keys to other shards than its peers."""
 
 
+class BarrierCanceled(WeirError):
+    """A barrier has ended without completing. A shard that has found it in its stream must not continue past it."""
+
+    @classmethod
+    def of(cls, name: str, cause: str = "weir group barriers says why") -> "BarrierCanceled":
+        return cls("BARRIER_CANCELED", f"the barrier {name!r} was canceled; {cause}")
+
+
 class NotOwner(Exception):
     """The ownership of the shard has ended. Another worker may own it by now."""
 

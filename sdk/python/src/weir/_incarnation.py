@@ -8,6 +8,7 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from weir._api import Servers, backoff
+from weir._barriers import Barriers
 from weir._errors import WeirError
 from weir._failsafe import Confirmer
 from weir._lease import IncarnationEnded, Lease, now
@@ -61,7 +62,8 @@ class Incarnation:
         self, registered: pb.RegisterResponse, tenure: Tenure, handlers: Handlers, servers: Servers, waker: Waker,
     ) -> None:
         self.lease = Lease(tenure.lease, registered.failsafe_ms / 1000 if handlers.config.failsafe else 0.0)
-        self.placements = Placements(handlers, tenure)
+        self._barriers = Barriers(registered.barriers, waker.wake)
+        self.placements = Placements(handlers, tenure, self._barriers)
         self.lapses = 0
         self._registered = registered
         self._node = tenure.node
@@ -166,6 +168,7 @@ class Incarnation:
         )))
         self._heartbeat_due = 0.0
         self.placements.on_new_session()
+        self._barriers.on_new_session()
 
     def _receive(self) -> None:
         while (session := self._session) and not session.inbox.empty():
@@ -178,6 +181,8 @@ class Incarnation:
                     self.placements.on_orders(message.orders)
                 case "report_ack":
                     self.placements.on_report_ack(message.report_ack)
+                case "barrier_answer":
+                    self._barriers.on_answer(message.barrier_answer)
                 case "ask_list":
                     session.send(pb.SessionRequest(list=self.placements.pairs()))
                 case "close":
@@ -267,6 +272,8 @@ class Incarnation:
         reports = self.placements.due_reports()
         for first in range(0, len(reports), REPORTS_PER_MESSAGE):
             session.send(pb.SessionRequest(report=pb.Report(reports=reports[first:first + REPORTS_PER_MESSAGE])))
+        if arrivals := self._barriers.due():
+            session.send(pb.SessionRequest(barrier_reports=arrivals))
 
     def _heartbeat(self) -> pb.Heartbeat:
         heartbeat = pb.Heartbeat(

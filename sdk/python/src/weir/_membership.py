@@ -35,6 +35,7 @@ class Membership:
             lease_ms=round(config.lease * 1000), address=config.address, labels=labels, resizable=config.resizable,
             weight=config.weight, warm_up_ms=round(config.warm_up_timeout * 1000) if config.warm_up else 0,
             failsafe_ms=round(config.failsafe.limit * 1000) if config.failsafe else 0,
+            barriers=pb.BARRIER_SUPPORT_ACTS if config.on_barrier else pb.BARRIER_SUPPORT_ARRIVES,
         )
 
     def observe_generation(self, generation: int) -> None:

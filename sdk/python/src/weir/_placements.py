@@ -3,10 +3,11 @@
 import math
 from dataclasses import dataclass
 
+from weir._barriers import Barriers
 from weir._config import check_count
 from weir._lease import Period, now
 from weir._runner import Handlers, Runner
-from weir._shard import Ownership, Shard, Tenure, ownership_of
+from weir._shard import Ownership, Shard, Tenure, ownership_of, participant_of
 from weir._warmup import WarmUps
 from weir.v1 import session_pb2 as pb
 
@@ -42,6 +43,7 @@ class Placement:
     in_running_set: bool = False
     progress_sent: tuple[int, str, str, bool, str, int | None] | None = None
     progress_sent_at: float = 0.0
+    reached: int = 0  # for the watermark, as of the last heartbeat
 
     def stop(self, reason: str) -> None:
         if self.stop_reason is None:
@@ -84,11 +86,16 @@ class Placement:
         )
 
 
+def set_hash(placements: list[Placement]) -> int:
+    return sum(pair_hash(p.dispatcher, p.epoch) for p in placements) & MASK
+
+
 class Placements:
     """Turns orders into handlers, and their results into reports."""
 
-    def __init__(self, handlers: Handlers, tenure: Tenure) -> None:
+    def __init__(self, handlers: Handlers, tenure: Tenure, barriers: Barriers) -> None:
         self._handlers = handlers
+        self._barriers = barriers
         self._tenure = tenure
         warm_up = handlers.config.warm_up
         self._warm_ups = WarmUps(warm_up, handlers.caller, tenure.lease) if warm_up else None
@@ -97,6 +104,7 @@ class Placements:
         self._min_term = 0
         self._min_index = 0
         self._applied = (0, 0)
+        self._has_numbers = False  # a handler has reported one for the watermark
         self.leaving = False
         self.newest_token = 0  # that a store has reported
 
@@ -107,6 +115,8 @@ class Placements:
         self._min_index = orders.index
         for order in orders.orders:
             self._on_order(order)
+        for barrier in orders.barriers:
+            self._barriers.obey(barrier)
         if not orders.more:
             self._applied = (orders.term, orders.index)
 
@@ -200,6 +210,7 @@ class Placements:
             placement.set_report(pb.PlacementReport(what=pb.REPORT_KIND_START_FAILED, reason="CLOSING"))
         elif period.valid(self._tenure.max_write):
             shard = Shard(work, placement.epoch, Ownership(self._tenure, period, work.cursors, work.notes))
+            participant_of(shard).join(self._barriers, (placement.dispatcher, placement.epoch), work.barrier)
             warm_up = self._warm_ups.adopt(placement.dispatcher, work) if self._warm_ups else None
             placement.runner = Runner(self._handlers, shard, warm_up)
             self._busy.add(work.shard)
@@ -208,6 +219,7 @@ class Placements:
         if report := runner.advance():
             placement.runner = None
             self._busy.remove(placement.work.shard)
+            self._barriers.leave((placement.dispatcher, placement.epoch))
             self.newest_token = max(self.newest_token, report.newer_token)
             placement.set_report(report)
         elif ownership_of(runner.shard).is_ready and not placement.reported_running:
@@ -234,7 +246,23 @@ class Placements:
         heartbeat.orders_term, heartbeat.orders_index = self._applied
         heartbeat.watchers.CopyFrom(self._tenure.watchers)
         heartbeat.dispatchers = len(running)
-        heartbeat.set_hash = sum(pair_hash(p.dispatcher, p.epoch) for p in running) & MASK
+        heartbeat.set_hash = set_hash(running)
+        heartbeat.crews.extend(self._crews(running))
         for placement in sorted(running, key=lambda p: p.progress_sent_at):
             if placement.runner and len(heartbeat.progress) < MAX_PROGRESS_ENTRIES:
                 placement.describe(placement.runner.shard, heartbeat)
+
+    def _crews(self, running: list[Placement]) -> list[pb.Crew]:
+        """There are two while the shards of a removed group stop beside those of its namesake."""
+        groups: dict[int, list[Placement]] = {}
+        for placement in running:
+            if placement.runner:
+                placement.reached = ownership_of(placement.runner.shard).reached
+            self._has_numbers |= placement.reached > 0
+            groups.setdefault(placement.work.changefeed_id, []).append(placement)
+        crews = []
+        for group, members in sorted(groups.items()) if self._has_numbers else ():
+            slowest = min(members, key=lambda p: p.reached)
+            crews.append(pb.Crew(changefeed_id=group, set_hash=set_hash(members), slowest=slowest.dispatcher))
+            crews[-1].minimum.ts = slowest.reached
+        return crews

@@ -63,7 +63,8 @@ def has_failed_worker() -> bool:
 def _functions(config: Config, handler: Handler) -> list[object]:
     store = (config.failsafe.claim, config.failsafe.confirm) if config.failsafe else ()
     measure = config.lag.measure if config.lag else None
-    return [handler, *(function for function in (config.warm_up, measure, *store) if function is not None)]
+    optional = (config.warm_up, config.on_barrier, config.arrival_value, measure, *store)
+    return [handler, *(function for function in optional if function is not None)]
 
 
 def needs_loop(config: Config, handler: Handler) -> bool:
@@ -271,7 +272,7 @@ class Worker:
             cluster=registered.cluster, node=self.node, lease=registered.lease_ms / 1000,
             max_write=self._config.max_write, progress_deadline=self._config.progress_deadline,
             wake=self._waker.wake, forbid_ddl=self._config.forbid_ddl,
-            watchers=_watchers(self._config),
+            watchers=_watchers(self._config), arrival_value=self._config.arrival_value,
         )
         self._lapses += self._incarnation.lapses if self._incarnation else 0
         previous = self._pace()

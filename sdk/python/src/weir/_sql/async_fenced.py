@@ -7,6 +7,7 @@ from contextlib import AbstractAsyncContextManager, AbstractContextManager, asyn
 from functools import partial
 from typing import Any, Generic, TypeVar
 
+from weir._arrival import Barrier
 from weir._config import Failsafe
 from weir._failsafe import ConfirmsMany
 from weir._shard import Shard, ownership_of
@@ -47,22 +48,30 @@ class AsyncFence(Generic[H]):
         """Awaits `function` in a transaction, and repeats both after a conflict or a lost connection."""
         return await self._call(lambda: self._fence.run(shard, bridge.blocking(function), retry_for, read_only))
 
+    async def once(
+        self, shard: Shard, barrier: Barrier, function: Callable[[H], Awaitable[object]], retry_for: float = 30.0,
+    ) -> None:
+        """Is `run` for the action of a barrier, and commits the work exactly once; see `Database.once`."""
+        await self._call(lambda: self._fence.once(shard, barrier, bridge.blocking(function), retry_for))
+
     async def poll(
         self, shard: Shard, function: Callable[[H], Awaitable[int]], interval: float = 1.0,
-        *, wake_on: Waker | None = None,
+        *, wake_on: Waker | None = None, arrive: bool = True,
     ) -> None:
         """Repeats `run` until the shard is stopped. `function` returns its number of items, which count as load."""
-        await self._call(partial(self._fence.poll, shard, bridge.blocking(function), interval, wake_on=wake_on))
+        step = bridge.blocking(function)
+        await self._call(partial(self._fence.poll, shard, step, interval, wake_on=wake_on, arrive=arrive))
 
     async def consume(
         self, shard: Shard, name: str, function: Callable[[H, Cursor], Awaitable[object]], interval: float = 1.0,
-        *, table: str, column: str, wake_on: Waker | None = None,
+        *, table: str, column: str, wake_on: Waker | None = None, arrive: bool = True,
     ) -> None:
         """Is `poll` with a cursor, which commits together with the work; see docs/shards/cursors.md."""
         batch = bridge.blocking(function)
-        await self._call(
-            partial(self._fence.consume, shard, name, batch, interval, table=table, column=column, wake_on=wake_on),
-        )
+        await self._call(partial(
+            self._fence.consume, shard, name, batch, interval, table=table, column=column, wake_on=wake_on,
+            arrive=arrive,
+        ))
 
     async def _call(self, function: Callable[[], T]) -> T:
         await asyncio.sleep(0)  # a cancellation that has waited for the previous transaction arrives here

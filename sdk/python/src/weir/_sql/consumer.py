@@ -32,6 +32,25 @@ class Unreadable(Exception):
     """The table is probably missing, and a transaction cannot create it."""
 
 
+def create_table(link: Link) -> str | None:
+    """Describes the result, or returns None after a conflict.
+
+    PostgreSQL can reject one of two concurrent creations, so the next read decides whether this has worked.
+    """
+    options, text = (sql.MYSQL_OPTIONS, sql.MYSQL_TEXT) if isinstance(link, MySQL) else ("", "text")
+    # Accounts with schemas of their own would otherwise share the fence, but not the cursor.
+    statement = sql.BESIDE_FENCE if isinstance(link, PostgreSQL) else "${create}"
+    try:
+        link.define(statement, create=link.expand(sql.TABLE + options, text=text))
+    except Exception as error:
+        if classify(error) == Failure.REFUSED or isinstance(error, DDLForbidden):
+            return describe(error)
+        if classify(error) != Failure.CONFLICT:
+            raise
+        return None
+    return "its creation has succeeded"
+
+
 class Consumer:
     def __init__(self, name: str) -> None:
         if not re.fullmatch(r"[A-Za-z0-9_.-]{1,64}", name):
@@ -45,19 +64,7 @@ class Consumer:
         self._new_origin = secrets.token_hex(8)
 
     def create_table(self, link: Link) -> None:
-        """PostgreSQL can reject one of two concurrent creations, so the next read decides whether this has worked."""
-        options, text = (sql.MYSQL_OPTIONS, sql.MYSQL_TEXT) if isinstance(link, MySQL) else ("", "text")
-        # Accounts with schemas of their own would otherwise share the fence, but not the cursor.
-        statement = sql.BESIDE_FENCE if isinstance(link, PostgreSQL) else "${create}"
-        try:
-            link.define(statement, create=link.expand(sql.TABLE + options, text=text))
-        except Exception as error:
-            if classify(error) == Failure.REFUSED or isinstance(error, DDLForbidden):
-                self._creation = describe(error)
-            elif classify(error) != Failure.CONFLICT:
-                raise
-        else:
-            self._creation = "its creation has succeeded"
+        self._creation = create_table(link)
 
     def handle(self, link: Link, horizon: Horizon, function: Callable[[Cursor], object]) -> Cursor | None:
         """Runs in a fenced transaction. Returns None if that has only inserted one of the cursor's rows."""

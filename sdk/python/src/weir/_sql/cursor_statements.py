@@ -121,3 +121,11 @@ UNION ALL SELECT concat('the prepared transaction ', quote_literal(gid), ' (user
   ', prepared ', floor(extract(epoch FROM now() - prepared)), ' s ago)')
 FROM pg_prepared_xacts JOIN pg_locks ON transactionid = transaction
 WHERE concat(pid, '@', virtualtransaction) = ${writer}"""
+
+BARRIER_INSERT = """\
+INSERT ${ignore}INTO weir_shard_cursor (group_name, cursor_name, shard_count, shard, last_sequence, last_id)
+VALUES (${group}, ':barrier', -2, ${barrier}, 0, ${attempt})"""
+
+BARRIER_MARK = """UPDATE weir_shard_cursor SET last_id = ${attempt}
+WHERE group_name = ${group} AND cursor_name = ':barrier' AND shard_count = -2 AND shard = ${barrier} \
+AND last_id <> ${attempt}"""

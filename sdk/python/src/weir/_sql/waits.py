@@ -69,6 +69,13 @@ class Waits:
             raise
         return attempt.result()
 
+    def resolve(self, result: object) -> object:
+        """Takes the result of a function that may be a coroutine function."""
+        if inspect.iscoroutine(result):
+            result.close()
+            raise TypeError(f"nothing would await {result!r}; use an ordinary function, or AsyncDatabase")
+        return result
+
     def close(self, connection: Any) -> None:
         with suppress(Exception):
             connection.close()
@@ -91,6 +98,9 @@ class TaskWaits(Waits):
 
     def event(self) -> threading.Event:
         return _TaskEvent()
+
+    def resolve(self, result: object) -> object:
+        return bridge.wait(result) if inspect.isawaitable(result) else result
 
     def connect(self, shard: Shard, connect: Callable[[], T], in_place: bool = False) -> T:
         """Connects in another task. Pools use `asyncio.wait_for`, which can lose a cancellation before Python 3.12."""

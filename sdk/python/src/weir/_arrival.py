@@ -1,0 +1,255 @@
+"""What one shard does at a barrier.
+
+The action relies on every shard having stopped at the point that its value describes. An arrival cannot be taken back,
+because the action may begin as soon as it has been sent. The invariant is therefore that a shard which has arrived
+writes nothing until it has learned that the barrier has ended:
+
+- Arriving closes the shard's write gate, and waits for its open transactions. That also stops its other threads.
+- A shard that stops waiting, as in a move, gives up its ownership at once, and so cannot flush anything.
+- A shard that starts after the action has begun is held before its handler is called.
+"""
+
+import re
+import secrets
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from contextvars import ContextVar
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, NamedTuple
+
+from weir._barriers import Barriers, Meeting, Pair
+from weir._errors import BarrierCanceled, WeirError
+from weir._gate import WriteGate, Writer
+from weir._lease import now
+from weir._steps import Signal, Steps
+from weir._stopping import Stopping
+from weir.v1.session_pb2 import BarrierOrder
+
+if TYPE_CHECKING:
+    from weir._shard import Ownership
+
+MAX_NAME, MAX_VALUE = 128, 256
+# For how long a shard may be unable to open a barrier before that is a stall.
+BLOCKED_AFTER = 10.0
+# This reason is never reported. The shard was being stopped anyway.
+LEFT_BARRIER = "SHARD_STOPPING"
+BY_HANDLER, BY_POLLS = "handler", "polls"
+
+# Set in `on_barrier` and `arrival_value`, for which the barrier waits, and which therefore must not wait for it.
+at_barrier = ContextVar("weir_at_barrier", default=False)
+
+
+class Arrival(NamedTuple):
+    """The value with which a shard has arrived at a barrier. `shard_count` is the shard's `count`."""
+
+    shard: str
+    shard_count: int
+    value: str
+
+
+@dataclass(frozen=True)
+class Barrier:
+    """A point at which all shards of a group have stopped; see `Config.on_barrier`."""
+
+    name: str
+    arrivals: tuple[Arrival, ...]
+    """One for each shard. They are the same in every attempt of the action, even if shards have moved or split."""
+    _attempt: int = field(default_factory=lambda: secrets.randbits(63), init=False, repr=False, compare=False)
+
+
+def check_name(name: str) -> None:
+    is_printable = not re.search("[\x00-\x1f\x7f-\x9f\ufeff\ud800-\udfff]", name)
+    if not (is_printable and 0 < len(name.encode()) <= MAX_NAME and name.strip(" ") == name):
+        raise ValueError(f"{name[:130]!r} is not the name of a barrier: use 1 to {MAX_NAME} bytes of printable UTF-8, "
+                         "without a space at either end")
+
+
+def checked_value(value: object) -> str:
+    if not isinstance(value, str):
+        raise TypeError(f"a shard arrives with a str, not with {type(value).__name__}")
+    if len(value.encode()) > MAX_VALUE:
+        raise ValueError(f"a shard cannot arrive with this value of {len(value.encode())} bytes; use at most "
+                         f"{MAX_VALUE} bytes of UTF-8, such as an offset or the name of a file that has the rest")
+    return value
+
+
+class Participant:
+    """A shard's part in barriers. Any thread may use it."""
+
+    def __init__(self, ownership: "Ownership", stopping: Stopping) -> None:
+        self.signal = Signal()
+        self.gate = WriteGate(self.signal.notify)
+        self.barriers = Barriers(False, lambda: None)  # until `join`
+        self.pair: Pair = (0, 0)
+        self.meeting: Meeting | None = None  # at which it has arrived
+        self.action: Barrier | None = None  # of the attempt that is running
+        self.is_seeking = False
+        self._held_at: Meeting | None = None
+        self._ownership = ownership
+        self._stopping = stopping
+        self._turn = threading.Lock()  # held during an arrival
+        self._deciders: dict[None, str] = {}  # has one entry, which `setdefault` sets atomically
+
+    def join(self, barriers: Barriers, pair: Pair, notice: BarrierOrder) -> None:
+        self.barriers = barriers
+        self.pair = pair
+        self._held_at = barriers.join(pair, notice, self.signal.notify)
+
+    def hold(self) -> bool:
+        """Keeps a shard that has started during an action from working. Only the worker's loop calls it."""
+        meeting = self._held_at
+        if meeting is None:
+            return False
+        if not meeting.is_open and not self.action:
+            self._held_at = self.meeting = None
+            self.gate.open()
+            return False
+        if not self.meeting:
+            self.gate.close()
+            self.meeting = meeting
+            self.barriers.arrive(meeting, self.pair, "")
+        return True
+
+    def decide_by(self, party: str) -> None:
+        """Declares who decides when the shard arrives at a requested barrier."""
+        if self._deciders.setdefault(None, party) != party:
+            raise RuntimeError("the handler asks for requested barriers, and also calls poll or consume, which arrive "
+                               "by themselves; pass arrive=False to those, so that only the handler decides")
+
+    def requested(self) -> str | None:
+        self.decide_by(BY_HANDLER)
+        meeting = self.barriers.newest
+        return meeting.name if meeting.asks_all and self.meeting is not meeting else None
+
+    def await_request(self, until: float) -> Steps[str | None]:
+        while not self._stopping.is_set() and not self._ownership.loss():
+            if (name := self.requested()) or now() >= until:
+                return name
+            yield
+        return None
+
+    def await_gate(self) -> Steps[Writer]:
+        while not (writer := self.gate.enter()):
+            if at_barrier.get():
+                raise WeirError(
+                    "BARRIER_ACTION_UNRECORDED", "the action of a barrier can run more than once, and so could this "
+                    "transaction; write with once, and read with read_only=True",
+                )
+            self._ownership.check()
+            yield
+        return writer
+
+    def arrive(self, name: str, value: str) -> Steps[None]:
+        """A requested barrier of another name would wait for this shard for ever, so it arrives there first."""
+        check_name(name)
+        checked_value(value)
+        if not self.barriers.is_granted:
+            raise WeirError("BARRIER_UNSUPPORTED", "this worker takes no part in barriers; upgrade the servers, run "
+                            "weir cluster upgrade, and restart the worker")
+        yield from self._take_turn()
+        with self._ending_turn():
+            while True:
+                meeting = self.barriers.newest
+                if meeting.is_open and meeting.name == name:
+                    return (yield from self._meet(meeting, lambda: value))
+                if meeting.asks_all:
+                    with suppress(BarrierCanceled):
+                        yield from self._meet(meeting, lambda: value)
+                elif (yield from self._seek(name, meeting)):
+                    return None
+
+    def arrive_if_asked(self, value_of: Callable[[], object]) -> Steps[None]:
+        """Returns when the requested barrier, if there is one, has ended in any way."""
+        yield from self._take_turn()
+        with self._ending_turn(), suppress(BarrierCanceled):
+            if (meeting := self.barriers.newest).asks_all:
+                yield from self._meet(meeting, value_of)
+
+    def _take_turn(self) -> Steps[None]:
+        if at_barrier.get():
+            raise RuntimeError("the action of a barrier cannot arrive at a barrier")
+        if self.gate.has_caller():
+            raise RuntimeError("a shard cannot arrive inside one of its transactions; end the block first")
+        self._check()
+        while not self._turn.acquire(blocking=False):
+            yield
+            self._check()
+
+    @contextmanager
+    def _ending_turn(self) -> Iterator[None]:
+        try:
+            yield
+        finally:
+            self._turn.release()
+            self.signal.notify()
+
+    def _check(self) -> None:
+        self._ownership.check()
+        if self._stopping.is_set():
+            raise WeirError("SHARD_STOPPING", "the shard is being stopped; leave the barrier to its next owner")
+
+    def _seek(self, name: str, known: Meeting) -> Steps[bool]:
+        """Returns False when there is a later barrier than `known`, or True if the named one has completed."""
+        search = self.barriers.seek(name, self.pair)
+        detail = (f"the shard has found barrier {name!r} and cannot open it: another barrier is open, a shard is "
+                  "parked, or a worker does not support barriers")
+        self._ownership.set_stall(self, "BARRIER_BLOCKED", detail, now(), BLOCKED_AFTER)
+        self.is_seeking = True
+        try:
+            while self.barriers.newest is known and not search.has_ended:
+                self._check()
+                yield
+        finally:
+            self.is_seeking = False
+            self._ownership.clear_stall(self)
+            self.barriers.end_search(search, self.pair)
+        if search.canceled:
+            raise BarrierCanceled.of(name)
+        return search.has_ended
+
+    def _meet(self, meeting: Meeting, value_of: Callable[[], object]) -> Steps[None]:
+        self.gate.close()
+        try:
+            value = yield from self._come_to_rest(meeting, value_of)
+        except BaseException:
+            self.gate.open()
+            raise
+        self.meeting = meeting
+        try:
+            self.barriers.arrive(meeting, self.pair, value)
+            while (meeting.is_open or self.action) and not self._stopping.is_set() and not self._ownership.loss():
+                yield
+        finally:
+            if meeting.is_open or self.action:
+                self._leave(meeting)
+            else:
+                self.meeting = None
+                self.gate.open()
+        self._ownership.check()
+        if meeting.canceled:
+            raise BarrierCanceled.of(meeting.name)
+
+    def _come_to_rest(self, meeting: Meeting, value_of: Callable[[], object]) -> Steps[str]:
+        while self.gate.writers and meeting.is_open:  # a transaction may wait for a shard that the barrier has stopped
+            self._check()
+            yield
+        if not meeting.is_open:
+            return ""
+        if self.gate.unsettled:
+            detail = "the shard cannot arrive at a barrier, because one of its transactions may still commit"
+            raise self._ownership.give_up("HANDLER_FAILED", detail)
+        previous = at_barrier.set(True)
+        try:
+            value = checked_value(value_of())
+        finally:
+            at_barrier.reset(previous)
+        self._check()
+        return value
+
+    def _leave(self, meeting: Meeting) -> None:
+        if self._stopping.is_set():
+            self._ownership.give_up(LEFT_BARRIER, "the shard was stopped at a barrier, so it must write nothing more")
+        else:
+            self._ownership.give_up("HANDLER_FAILED", f"the handler has stopped waiting at barrier {meeting.name!r}, "
+                                    "and could have written during its action")

@@ -1,0 +1,237 @@
+"""An incarnation's exchange with the leader: "Barriers of a group" in docs/reference/protocol.md.
+
+A worker can have thousands of shards, and each message with news costs a log entry. Arrivals are therefore collected,
+and sent together when the last shard has arrived. If some are late, the others are sent after a while, so that the
+status names the right ones. A worker that waits keeps reporting, because the order with the result is sent only once.
+"""
+
+import threading
+from collections.abc import Callable
+from dataclasses import dataclass, field
+
+from weir._lease import now
+from weir.v1 import session_pb2 as pb
+
+Pair = tuple[int, int]
+
+# How long arrivals wait for those of the worker's other shards. It is also the time between retransmissions.
+GATHER_FOR = 1.0
+# For a shard that the cluster does not know to be running yet.
+RETRY_SOON = 0.1
+MAX_ARRIVALS = 2000
+# Leaves room for the other reports in the 16 that a message may have.
+MAX_FINDS = 8
+
+
+class Meeting:
+    """One barrier, as far as the incarnation knows it. Only `Barriers` changes it."""
+
+    def __init__(self, notice: pb.BarrierOrder) -> None:
+        self.key = notice.key
+        self.name: str = notice.name
+        self.is_open = bool(notice.name)
+        self.canceled = False
+        self._is_requested = notice.action == pb.BARRIER_ACTION_ARRIVE
+        self.values: dict[Pair, str] = {}  # of the shards that have arrived
+        self.uncounted: set[Pair] = set()  # those whose arrival the leader has not confirmed
+        self.report_at = 0.0
+        self.write: pb.BarrierOrder | None = None  # the latest permission to run the action
+        self.written: pb.BarrierReport | None = None
+
+    @property
+    def asks_all(self) -> bool:
+        """Whether every shard should arrive at its next clean point."""
+        return self._is_requested and self.is_open
+
+    def report(self) -> pb.BarrierReport:
+        """Returns the action's outcome, or else the new arrivals. Without any, it repeats one to get a response."""
+        if self.written:
+            return self.written
+        pairs = list(self.uncounted)[:MAX_ARRIVALS] or [next(iter(self.values))]
+        values = [self.values[pair] for pair in pairs]
+        return pb.BarrierReport(key=self.key, what=pb.BARRIER_SAID_WAITING, pairs=map(_message, pairs), values=values)
+
+
+@dataclass
+class Search:
+    """A request to open a barrier that shards have found in their streams."""
+
+    name: str
+    finders: set[Pair] = field(default_factory=set)
+    report_at: float = 0.0
+    has_ended: bool = False
+    canceled: bool = False
+
+    def report(self) -> pb.BarrierReport:
+        return pb.BarrierReport(what=pb.BARRIER_SAID_FOUND, name=self.name, pairs=[_message(min(self.finders))])
+
+
+def _message(pair: Pair) -> pb.Pair:
+    return pb.Pair(dispatcher=pair[0], epoch=pair[1])
+
+
+def pair_of(message: pb.Pair) -> Pair:
+    return message.dispatcher, message.epoch
+
+
+class Barriers:
+    """Any thread may use it. A forked child fails the ownership's check first, and so never takes the lock."""
+
+    def __init__(self, is_granted: bool, wake: Callable[[], None]) -> None:
+        self.is_granted = is_granted
+        self.newest = Meeting(pb.BarrierOrder())
+        self._wake = wake
+        self._lock = threading.Lock()
+        self._awaited: set[Meeting] = set()
+        self._searches: dict[str, Search] = {}
+        self._shards: dict[Pair, Callable[[], None]] = {}  # each wakes the waits of its shard
+        # One message is in flight at a time.
+        self._seq = 0
+        self._in_flight: list[tuple[Meeting | Search, pb.BarrierReport]] = []
+        self._sent_at = 0.0
+
+    def join(self, pair: Pair, notice: pb.BarrierOrder, notify: Callable[[], None]) -> Meeting | None:
+        """Is called for each new placement. Returns the barrier at which the shard must be held, if any."""
+        with self._lock:
+            self._shards[pair] = notify
+            meeting = self._learn(notice) if notice.action else None
+        return meeting if notice.action == pb.BARRIER_ACTION_HOLD else None
+
+    def leave(self, pair: Pair) -> None:
+        with self._lock:
+            self._shards.pop(pair)()
+            for meeting in self._awaited.copy():
+                meeting.values.pop(pair, None)
+                meeting.uncounted.discard(pair)
+                if not meeting.values:
+                    self._awaited.remove(meeting)
+                self._hurry(meeting)
+
+    def obey(self, order: pb.BarrierOrder) -> None:
+        with self._lock:
+            meeting = self._learn(order)
+            if meeting is None:
+                return
+            if order.action in (pb.BARRIER_ACTION_PASS, pb.BARRIER_ACTION_CANCEL):
+                self._end(meeting, canceled=order.action == pb.BARRIER_ACTION_CANCEL)
+            elif order.action == pb.BARRIER_ACTION_WRITE and len(order.pairs) == 1:
+                if not meeting.write or order.permission > meeting.write.permission:
+                    meeting.write = order
+
+    def _learn(self, notice: pb.BarrierOrder) -> Meeting | None:
+        """Returns None if a later barrier is known."""
+        old = self.newest
+        known, named = ((key.changefeed_id, key.at.ts) for key in (old.key, notice.key))
+        if named <= known:
+            return old if named == known else None
+        self.newest = Meeting(notice)
+        old.report_at = 0.0  # it has ended, and the response will say how
+        self._notify_all()
+        return self.newest
+
+    def _end(self, meeting: Meeting, canceled: bool) -> None:
+        if meeting.is_open:
+            meeting.canceled = canceled  # first, because the shards read both without the lock
+            meeting.is_open = False
+            self._awaited.discard(meeting)
+            self._notify_all()
+
+    def _notify_all(self) -> None:
+        for notify in self._shards.values():
+            notify()
+
+    def arrive(self, meeting: Meeting, pair: Pair, value: str) -> None:
+        with self._lock:
+            if not meeting.is_open or pair not in self._shards:
+                return
+            if not meeting.values:
+                meeting.report_at = now() + GATHER_FOR
+            meeting.values[pair] = value
+            meeting.uncounted.add(pair)
+            self._awaited.add(meeting)
+            self._hurry(meeting)
+
+    def _hurry(self, meeting: Meeting) -> None:
+        """Makes the report due if there is nothing to wait for."""
+        if (meeting.uncounted and len(meeting.values) >= len(self._shards)) or meeting is not self.newest:
+            meeting.report_at = 0.0
+            self._wake()
+
+    def report_written(self, meeting: Meeting, order: pb.BarrierOrder) -> None:
+        with self._lock:
+            meeting.written = pb.BarrierReport(
+                key=meeting.key, what=pb.BARRIER_SAID_WRITTEN, pairs=order.pairs, permission=order.permission,
+            )
+            meeting.report_at = 0.0
+
+    def seek(self, name: str, pair: Pair) -> Search:
+        """Asks the leader to open a barrier, until `end_search`."""
+        with self._lock:
+            search = self._searches.setdefault(name, Search(name))
+            search.finders.add(pair)
+        self._wake()
+        return search
+
+    def end_search(self, search: Search, pair: Pair) -> None:
+        with self._lock:
+            search.finders.discard(pair)
+            if not search.finders and self._searches.get(search.name) is search:
+                del self._searches[search.name]
+
+    def on_new_session(self) -> None:
+        with self._lock:
+            self._in_flight = []
+            for subject in self._subjects():
+                subject.report_at = 0.0
+
+    def _subjects(self) -> list[Meeting | Search]:
+        return [*self._awaited, *self._searches.values()]
+
+    def due(self) -> pb.BarrierReports | None:
+        """Returns the next message, if any."""
+        with self._lock:
+            if self._in_flight and now() < self._sent_at + GATHER_FOR:
+                return None
+            self._in_flight = []
+            for subject in self._subjects():
+                if subject.report_at <= now() and (isinstance(subject, Meeting) or len(self._in_flight) < MAX_FINDS):
+                    subject.report_at = now() + GATHER_FOR
+                    self._in_flight.append((subject, subject.report()))
+            if not self._in_flight:
+                return None
+            self._seq += 1
+            self._sent_at = now()
+            return pb.BarrierReports(seq=self._seq, reports=[report for _, report in self._in_flight])
+
+    def on_answer(self, response: pb.BarrierAnswer) -> None:
+        with self._lock:
+            if response.seq != self._seq:
+                return
+            answers = iter(response.answers)
+            for subject, report in self._in_flight:
+                for pair, answer in zip(report.pairs, answers):
+                    if isinstance(subject, Meeting):
+                        self._answer_meeting(subject, report, pair_of(pair), answer)
+                    else:
+                        self._answer_search(subject, answer)
+                if len(report.pairs) == MAX_ARRIVALS:
+                    subject.report_at = 0.0
+            self._in_flight = []
+
+    def _answer_search(self, search: Search, answer: int) -> None:
+        if answer in (pb.REPORT_ANSWER_PASS, pb.REPORT_ANSWER_CANCELED) and self._searches.get(search.name) is search:
+            search.canceled = answer == pb.REPORT_ANSWER_CANCELED
+            search.has_ended = True
+            del self._searches[search.name]
+            self._notify_all()
+
+    def _answer_meeting(self, meeting: Meeting, report: pb.BarrierReport, pair: Pair, answer: int) -> None:
+        if answer in (pb.REPORT_ANSWER_PASS, pb.REPORT_ANSWER_CANCELED, pb.REPORT_ANSWER_FORGET):
+            self._end(meeting, canceled=answer != pb.REPORT_ANSWER_PASS)
+        elif report.what == pb.BARRIER_SAID_WRITTEN:
+            if answer != pb.REPORT_ANSWER_COUNTED and meeting.written is report:  # another placement runs the action
+                meeting.written = None
+        elif answer == pb.REPORT_ANSWER_RETRY:
+            meeting.report_at = min(meeting.report_at, now() + RETRY_SOON)
+        else:  # a stale placement is stopped, and repeating its arrival would not help
+            meeting.uncounted.discard(pair)

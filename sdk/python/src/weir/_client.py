@@ -1,0 +1,207 @@
+"""Requests a group's barriers, and reads its watermark."""
+
+import asyncio
+import math
+import os
+import time
+from collections.abc import Generator
+from typing import Any, TypeVar
+
+from weir._api import Servers, backoff, is_retryable, new_header
+from weir._arrival import Arrival, Barrier
+from weir._config import Config
+from weir._errors import BarrierCanceled, WeirError
+from weir._lease import now
+from weir._runtime import require_grpc, require_process
+from weir.v1 import group_barriers_pb2 as pb
+
+T = TypeVar("T")
+# Yields before each further call to the servers, so that a task can be cancelled there.
+Calls = Generator[None, None, T]
+
+# How long a server may hold a call. It must respond well within the timeout of one attempt.
+WAIT_STEP = 1.0
+
+
+def _until(timeout: float | None) -> float:
+    return math.inf if timeout is None else now() + timeout
+
+
+def _wait_ms(until: float) -> int:
+    return max(int(min(WAIT_STEP, until - now()) * 1000), 1)
+
+
+def _result(barrier: pb.GroupBarrier) -> Barrier:
+    """Returns only a completed barrier that has all its values."""
+    if barrier.state != pb.GROUP_BARRIER_STATE_COMPLETED:
+        begun = "; check whether its action, which had begun, has committed" if barrier.begun else ""
+        raise BarrierCanceled.of(barrier.name, barrier.cancel_cause + begun)
+    if barrier.arrivals_status != pb.ARRIVALS_STATUS_COMPLETE:
+        remedy = "only a group's last few barriers keep theirs; for current values, request one with another name"
+        if barrier.arrivals_status == pb.ARRIVALS_STATUS_WITHHELD:
+            remedy = "only a caller who may administer the group is shown them; use an operator's certificate"
+        raise WeirError("BARRIER_VALUES_UNAVAILABLE",
+                        f"the barrier {barrier.name!r} has completed, but its values are not available: {remedy}")
+    return Barrier(barrier.name, tuple(Arrival(a.shard, a.count, a.value) for a in barrier.arrivals))
+
+
+class _Requests:
+    """The calls that both clients make."""
+
+    def __init__(self, config: Config) -> None:
+        require_grpc()
+        self.servers = Servers(config)
+        self._group = config.group
+        self._pid = os.getpid()
+
+    def _call(self, method: str, request: Any, response_type: type[T], until: float) -> Calls[T]:
+        """Retries with the same request id, so a change is applied once."""
+        require_process(self._pid, "client")
+        failures = 0
+        while True:
+            try:
+                return self.servers.call(f"Groups/{method}", request, response_type)
+            except WeirError as error:
+                if not is_retryable(error):
+                    raise
+                if now() >= until:
+                    raise TimeoutError(f"no server has responded in time: {error}") from error
+            failures += 1
+            time.sleep(backoff(failures, 0.1, 0.5))
+            yield
+
+    def request_barrier(self, name: str, deadline: float | None, until: float) -> Calls[Barrier]:
+        if deadline is not None and not deadline > 0:
+            raise ValueError("the deadline of a barrier must be positive")
+        request = pb.RequestBarrierRequest(
+            header=new_header(), group=self._group, name=name, timeout_ms=math.ceil((deadline or 0) * 1000),
+        )
+        response = yield from self._call("RequestBarrier", request, pb.RequestBarrierResponse, until)
+        return (yield from self.follow(response.barrier, until))
+
+    def follow(self, barrier: pb.GroupBarrier, until: float) -> Calls[Barrier]:
+        """Once it knows the barrier's number, a later barrier of the same name cannot be taken for it."""
+        while not barrier.ended_at:
+            yield
+            request = pb.GetGroupBarrierRequest(
+                group=self._group, name=barrier.name, number=barrier.number, wait_ms=_wait_ms(until),
+            )
+            response = yield from self._call("GetGroupBarrier", request, pb.GetGroupBarrierResponse, until)
+            if response.HasField("barrier"):
+                barrier = response.barrier
+            if not barrier.ended_at and now() >= until:
+                cause = f"it waits for {barrier.waits_for}" if barrier.waits_for else "nobody has opened it"
+                raise TimeoutError(f"the barrier {barrier.name!r} has not ended: {cause}")
+        return _result(barrier)
+
+    def cancel_barrier(self, name: str, force: bool, until: float) -> Calls[None]:
+        request = pb.CancelBarrierRequest(header=new_header(), group=self._group, name=name, force=force)
+        yield from self._call("CancelBarrier", request, pb.CancelBarrierResponse, until)
+
+    def watermark(self, at_least: int, until: float) -> Calls[int]:
+        while True:
+            wait_ms = _wait_ms(until) if at_least > 0 else 0
+            request = pb.GetWatermarkRequest(group=self._group, at_least=at_least, wait_ms=wait_ms)
+            response = yield from self._call("GetWatermark", request, pb.GetWatermarkResponse, until)
+            if response.watermark >= at_least:
+                return int(response.watermark)
+            if now() >= until:
+                cause = f": {response.holder.detail}" if response.holder.detail else ""
+                raise TimeoutError(f"the watermark is {response.watermark}, and has not reached {at_least}{cause}")
+            yield
+
+
+def _step(calls: Calls[T]) -> list[T]:
+    """Returns the result, or nothing if there are further calls."""
+    try:
+        next(calls)
+    except StopIteration as end:
+        return [end.value]
+    return []
+
+
+def _block(calls: Calls[T]) -> T:
+    while not (result := _step(calls)):
+        pass
+    return result[0]
+
+
+async def _suspend(calls: Calls[T]) -> T:
+    while not (result := await asyncio.to_thread(_step, calls)):
+        pass
+    return result[0]
+
+
+class Client:
+    """Requests the barriers of the group in its `Config`, and reads its watermark. Any thread may use it.
+
+    Each method raises TimeoutError after `timeout` seconds. A request or a cancellation may then still take effect.
+    """
+
+    def __init__(self, config: Config) -> None:
+        self._requests = _Requests(config)
+
+    def close(self) -> None:
+        self._requests.servers.close()
+
+    def __enter__(self) -> "Client":
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def request_barrier(self, name: str, *, deadline: float | None = None, timeout: float | None = None) -> Barrier:
+        """Opens a barrier, and waits for it like `wait_barrier`. A name that the group remembers is the same barrier.
+
+        The cluster cancels it unless its action begins within `deadline` seconds, or by default the policy's deadline.
+        """
+        return _block(self._requests.request_barrier(name, deadline, _until(timeout)))
+
+    def wait_barrier(self, name: str, *, timeout: float | None = None) -> Barrier:
+        """Returns a barrier once it has completed, or raises `BarrierCanceled`. It need not have been opened yet."""
+        return _block(self._requests.follow(pb.GroupBarrier(name=name), _until(timeout)))
+
+    def cancel_barrier(self, name: str, *, force: bool = False, timeout: float | None = 10.0) -> None:
+        """Ends a barrier without its action. If that has begun, this needs `force`, and the action may still commit."""
+        _block(self._requests.cancel_barrier(name, force, _until(timeout)))
+
+    def watermark(self, *, timeout: float | None = 10.0) -> int:
+        """Returns the number that every shard has reached. It is 0 until each has reported one."""
+        return self.wait_watermark(0, timeout=timeout)
+
+    def wait_watermark(self, at_least: int, *, timeout: float | None = None) -> int:
+        """Returns the watermark once it is at least the given number."""
+        return _block(self._requests.watermark(at_least, _until(timeout)))
+
+
+class AsyncClient:
+    """A `Client` for asyncio. A call that waits occupies a thread of the default executor."""
+
+    def __init__(self, config: Config) -> None:
+        self._requests = _Requests(config)
+
+    def close(self) -> None:
+        self._requests.servers.close()
+
+    async def __aenter__(self) -> "AsyncClient":
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        self.close()
+
+    async def request_barrier(
+        self, name: str, *, deadline: float | None = None, timeout: float | None = None,
+    ) -> Barrier:
+        return await _suspend(self._requests.request_barrier(name, deadline, _until(timeout)))
+
+    async def wait_barrier(self, name: str, *, timeout: float | None = None) -> Barrier:
+        return await _suspend(self._requests.follow(pb.GroupBarrier(name=name), _until(timeout)))
+
+    async def cancel_barrier(self, name: str, *, force: bool = False, timeout: float | None = 10.0) -> None:
+        await _suspend(self._requests.cancel_barrier(name, force, _until(timeout)))
+
+    async def watermark(self, *, timeout: float | None = 10.0) -> int:
+        return await self.wait_watermark(0, timeout=timeout)
+
+    async def wait_watermark(self, at_least: int, *, timeout: float | None = None) -> int:
+        return await _suspend(self._requests.watermark(at_least, _until(timeout)))

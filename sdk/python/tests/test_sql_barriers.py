@@ -1,0 +1,166 @@
+"""The write gate, the arrivals of polls, and `once`."""
+
+import asyncio
+import os
+import threading
+from concurrent.futures import ThreadPoolExecutor, wait
+
+import pytest
+from sql_fixtures import ASYNC_KINDS, database, engine_for
+
+import weir
+import weir.django
+import weir.sql
+import weir.sqlalchemy
+from weir._shard import participant_of
+from weir._sql.block import Block
+from weir.testing import eventually
+
+weir.django.allow_unfenced_threads()
+
+on_sqlite = pytest.mark.parametrize("store", ["sqlite3"], indirect=True)
+
+
+def attempt(shard, name):
+    """Makes the shard run a new attempt of a barrier's action."""
+    participant_of(shard).action = weir.Barrier(name, ())
+    return participant_of(shard).action
+
+
+def start(cluster, store, handler, **settings):
+    worker = cluster.start(handler, store.group, count=1, **settings)
+    return eventually(lambda: worker.shards)[0], weir.Client(cluster.config(store.group))
+
+
+def test_once_commits_once_for_each_name(store):
+    shards = store.shard(1, "0"), store.shard(2, "1")
+    with pytest.raises(ZeroDivisionError):
+        store.db.once(shards[0], attempt(shards[0], "e"), lambda tx: 1 / 0)
+    for number, name in enumerate(["e", "E", "é", "'\\ ${group} %s"]):
+        for shard in shards:  # the table's primary key would reject a second run
+            store.db.once(shard, attempt(shard, name), lambda tx: tx.execute(store.insert(number)))
+    assert store.values() == [0, 1, 2, 3]
+
+
+def test_once_refuses_what_it_would_skip_or_repeat(store):
+    shard, other = store.shard(1), weir.sql.Database(store.connect)
+    with pytest.raises(weir.WeirError, match="BARRIER_ONCE_MISUSED"):
+        store.db.once(shard, weir.Barrier("b", ()), lambda tx: tx.execute(store.insert(0)))
+    for _ in range(2):
+        barrier = attempt(shard, "b")
+        store.db.once(shard, barrier, lambda tx: tx.execute(store.insert(1)))
+        with pytest.raises(weir.WeirError, match="BARRIER_ONCE_MISUSED"):
+            other.once(shard, barrier, lambda tx: tx.execute(store.insert(2)))
+    other.close()
+    assert store.values() == [1]
+
+
+@pytest.mark.parametrize("store", ["psycopg2", "pymysql", "sqlite3"], indirect=True)
+def test_the_record_outlasts_a_rollback_of_sqlalchemy_and_django_finds_it(store, alias):
+    def write(connection):
+        connection.exec_driver_sql(store.insert(0))
+        connection.connection.rollback()
+        connection.exec_driver_sql(store.insert(1))
+
+    shard, engine = store.shard(1), engine_for(store.driver, store.connect)
+    weir.sqlalchemy.Database(engine).once(shard, attempt(shard, "b"), write)
+    engine.dispose()
+    for name, value in (("b", 2), ("c", 3)):
+        weir.django.Database(alias).once(shard, attempt(shard, name), lambda tx: tx.execute(store.insert(value)))
+    assert store.values() == [1, 3]
+
+
+@on_sqlite
+def test_a_poll_arrives_and_a_repeated_action_commits_once(weir_cluster, store):
+    errors = []
+
+    def action(shard, barrier):
+        try:
+            store.write(shard, 9)
+        except weir.WeirError as error:
+            errors.append(error.reason)
+        store.db.once(shard, barrier, lambda tx: tx.execute(store.insert(int(barrier.arrivals[0].value) + 1)))
+        if len(errors) == 1:
+            raise weir.sql.CommitUnknown("SHARD_COMMIT_UNKNOWN", "as if")
+
+    def count(shard):
+        return store.db.run(shard, lambda tx: str(len(store.values())), read_only=True)
+
+    _, client = start(weir_cluster, store, lambda shard: store.db.poll(shard, lambda tx: 0, interval=600),
+                      on_barrier=action, arrival_value=count)
+    with client:
+        assert [client.request_barrier(name, timeout=30).arrivals[0].value for name in "ab"] == ["0", "1"]
+    assert store.values() == [1, 2] and errors == ["BARRIER_ACTION_UNRECORDED"] * 3
+
+
+@pytest.mark.parametrize("kind", ASYNC_KINDS)
+@pytest.mark.parametrize("store", ["psycopg"], indirect=True)
+def test_a_consumer_in_a_task_arrives(weir_cluster, store, kind):
+    async def main():
+        async def nothing(*_):
+            pass
+
+        async def value(shard):
+            await db.run(shard, nothing, read_only=True)
+            return "7"
+
+        async def handler(shard):
+            await db.consume(shard, "c", nothing, **events)
+
+        async def action(shard, barrier):
+            statement = store.insert(barrier.arrivals[0].value)
+            await db.once(shard, barrier, lambda tx: getattr(tx, "exec_driver_sql", tx.execute)(statement))
+
+        config = weir_cluster.config(store.group, count=1, on_barrier=action, arrival_value=value)
+        async with database(kind, os.environ["POSTGRES_URL"]) as db, weir.Worker(config, handler) as worker:
+            await asyncio.to_thread(eventually, lambda: worker.shards)
+            async with weir.AsyncClient(config) as client:
+                await client.request_barrier("b", timeout=30)
+
+    events = store.made_up_events()
+    asyncio.run(main())
+    assert store.values() == [7]
+
+
+@on_sqlite
+def test_an_arrival_waits_for_open_transactions_and_holds_later_ones_back(weir_cluster, store):
+    acting, finish = threading.Event(), threading.Event()
+    shard, _ = start(weir_cluster, store, lambda shard: shard.stopping.wait(),
+                     on_barrier=lambda *_: (acting.set(), finish.wait(30)))
+    with ThreadPoolExecutor() as pool:
+        with store.db.transaction(shard) as tx:
+            with pytest.raises(RuntimeError, match="inside one of its transactions"):
+                shard.arrive("b")
+            arrival = pool.submit(shard.arrive, "b")
+            eventually(lambda: participant_of(shard).gate.is_closed)
+            assert not acting.wait(0.5)
+            tx.execute(store.insert(1))
+        assert acting.wait(30)
+        later = pool.submit(store.write, shard, 2)
+        assert not wait([later], 0.5).done and store.values() == [1]
+        finish.set()
+        arrival.result(), later.result()
+    assert store.values() == [1, 2]
+
+
+@on_sqlite
+def test_a_shard_whose_commit_is_unknown_does_not_arrive(weir_cluster, store, monkeypatch):
+    def commit(block):
+        raise weir.sql.CommitUnknown("SHARD_COMMIT_UNKNOWN", "as if")
+
+    shard, _ = start(weir_cluster, store, lambda shard: shard.stopping.wait())
+    monkeypatch.setattr(Block, "commit", commit)
+    with pytest.raises(weir.sql.CommitUnknown):
+        store.write(shard, 1)
+    with pytest.raises(weir.NotOwner, match="may still commit"):
+        shard.arrive("b")
+
+
+@on_sqlite
+def test_a_handler_and_its_polls_cannot_both_decide(store):
+    shard = store.shard(1)
+    assert shard.requested_barrier() is None
+    with pytest.raises(RuntimeError, match="arrive=False"):
+        store.db.poll(shard, lambda tx: 0)
+    store.db.poll(shard, lambda tx: shard.stopping.set() or 3, arrive=False)
+    assert shard.load == 3
