@@ -21,6 +21,9 @@ const (
 	onProbes  = "probes"
 	onRoute   = "route"
 	onLag     = "lag"
+	onStream  = "stream"
+	onArrived = "arrived"
+	onAction  = "action"
 )
 
 // hold stands for a reply that is withheld until the check sets another.

@@ -36,6 +36,7 @@ type cluster struct {
 	mu sync.Mutex
 	ledger
 	ownerWatch
+	barrier
 
 	// What the cluster does.
 	withholdsAcks, withholdsReportAcks bool
@@ -155,6 +156,7 @@ func (c *cluster) Register(_ context.Context, r *weirv1.RegisterRequest) (respon
 		c.heartbeats, c.outbox = nil, nil
 		response = &weirv1.RegisterResponse{
 			Cluster: clusterID, Incarnation: c.incarnation, LeaseMs: r.GetLeaseMs(), TickMs: 50, HeartbeatMs: r.GetLeaseMs() / 10, Group: Group,
+			Barriers: r.GetBarriers() != weirv1.BarrierSupport_BARRIER_SUPPORT_UNSPECIFIED,
 		}
 		if c.shortensLease {
 			response.LeaseMs -= r.GetLeaseMs() / 5
@@ -280,6 +282,8 @@ func (c *cluster) receive(stream weirv1.NodeSession_SessionServer, incarnation u
 				c.onHeartbeat(m.GetHeartbeat())
 			case m.GetReport() != nil:
 				c.onReports(m.GetReport().GetReports())
+			case m.GetBarrierReports() != nil:
+				c.onBarrierReports(m.GetBarrierReports())
 			case m.GetList() != nil:
 				c.lists = append(c.lists, m.GetList())
 			}
@@ -364,7 +368,7 @@ func (c *cluster) order(kind weirv1.OrderKind, token, term, index uint64) {
 }
 
 func (c *cluster) work(shard string) *weirv1.Work {
-	return &weirv1.Work{Group: Group, Changefeed: Group, ChangefeedId: 1, Shard: shard, ShardCount: c.count}
+	return &weirv1.Work{Group: Group, Changefeed: Group, ChangefeedId: 1, Shard: shard, ShardCount: c.count, Barrier: c.startNotice}
 }
 
 func (c *cluster) sendOrders(orders *weirv1.Orders) {

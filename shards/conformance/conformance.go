@@ -62,6 +62,7 @@ func features() []feature {
 		{"probes", probeChecks()},
 		{"warm-up", warmUpChecks()},
 		{"failsafe", failsafeChecks()},
+		{"barriers", barrierChecks()},
 		{"router", routerChecks()},
 	}
 }

@@ -12,6 +12,8 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
+	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
@@ -25,6 +27,7 @@ type goWorker struct {
 	Weight                    uint32
 	Count                     int
 	Resizable, Probes, Router bool
+	Barriers                  bool
 	ReportsReady              bool `json:"reports_ready"`
 	Lease                     int  `json:"lease_ms"`
 	MaxWrite                  int  `json:"max_write_ms"`
@@ -54,6 +57,9 @@ func runWorker() error {
 			Claim:   func(ctx context.Context, s *shards.Shard) error { return w.ask(ctx, "claim?shard="+s.Name()) },
 			Confirm: func(ctx context.Context, s *shards.Shard) error { return w.ask(ctx, "confirm?shard="+s.Name()) },
 		},
+	}
+	if w.Barriers {
+		config.OnBarrier = w.act
 	}
 	if w.LagLimit > 0 {
 		config.Lag = shards.Lag{Measure: w.measure, Limit: ms(w.LagLimit)}
@@ -109,6 +115,40 @@ func (w *goWorker) measure(ctx context.Context, owned []shards.Assignment) (map[
 	return lags, nil
 }
 
+func (w *goWorker) act(ctx context.Context, s *shards.Shard, b shards.Barrier) error {
+	var values []string
+	for _, a := range b.Arrivals {
+		values = append(values, fmt.Sprintf("%s/%d:%s", a.Shard, a.Count, a.Value))
+	}
+	return w.ask(ctx, "action?shard="+s.Name()+"&name="+b.Name+"&values="+strings.Join(values, ","))
+}
+
+// meet reads the shard's stream, and arrives at a barrier if there is one. found is the last barrier of the stream.
+func (w *goWorker) meet(ctx context.Context, s *shards.Shard, found *string) {
+	var name string
+	lasting := context.WithoutCancel(ctx)
+	reply, _ := w.replyTo(lasting, "stream?shard="+s.Name())
+	if number, err := strconv.ParseInt(reply, 10, 64); err == nil {
+		s.Advance(number)
+	} else if reply != "ok" && reply != *found {
+		name, *found = reply, reply
+	}
+	select {
+	case name = <-s.Barriers():
+	default:
+	}
+	if name == "" {
+		return
+	}
+	result := "failed"
+	if err := s.Arrive(ctx, name, "v"+s.Name()); err == nil {
+		result = "completed"
+	} else if errors.Is(err, shards.ErrBarrierCanceled) {
+		result = "canceled"
+	}
+	_ = w.ask(lasting, "arrived?shard="+s.Name()+"&result="+result)
+}
+
 func (w *goWorker) ask(ctx context.Context, path string) error {
 	_, err := w.replyTo(ctx, path)
 	return err
@@ -151,8 +191,12 @@ func (w *goWorker) handle(ctx context.Context, s *shards.Shard) error {
 		return err
 	}
 	s.Ready()
+	var found string
 	// Once it is canceled, it makes 5 more writes, or 50 more checks that fail.
 	for left := 50; left > 0; time.Sleep(20 * time.Millisecond) {
+		if w.Barriers {
+			w.meet(ctx, s, &found)
+		}
 		cost := 1
 		if s.Check() == nil {
 			fmt.Println("write", s.Name(), s.Token())

@@ -41,9 +41,10 @@ func conformanceWorker(style string) []string {
 
 // The nightly run has all checks for both styles.
 func TestBothStylesOfThePackageConform(t *testing.T) {
-	require.Empty(t, problemsOf(t, conformanceWorker("threads"), "--features", "handlers,lag,tls"))
+	require.Empty(t, problemsOf(t, conformanceWorker("threads"), "--features", "handlers,lag,tls,barriers"))
 	// The styles differ only in how the application's functions are called.
-	require.Empty(t, problemsOf(t, conformanceWorker("asyncio"), "--only", "stop,lapse,shutdown,handler-panic,hung,slow-confirm,lag,lag-hang"))
+	const calls = "stop,lapse,shutdown,handler-panic,hung,slow-confirm,lag,lag-hang,barrier-action,barrier-stop"
+	require.Empty(t, problemsOf(t, conformanceWorker("asyncio"), "--only", calls))
 }
 
 // expectedProblems returns, for each check, a part of the problem that its broken worker must cause.

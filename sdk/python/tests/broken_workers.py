@@ -12,6 +12,7 @@ from importlib.util import find_spec
 from pathlib import Path
 
 LAPSED = "after its lease had ended"
+AT_BARRIER = "while it was at a barrier"
 NO_EXIT = "did not exit"
 NO_PAUSE = "pause between attempts"
 NO_REPORT = "did not send a final report"
@@ -154,6 +155,15 @@ BUGS = {
     "unconfirmed": (NO_REPORT, always("permit", "now() - self._asked_at < self._lease")),
     "slow-confirm": ("give up a confirmation", omit("failsafe", "self._abandon(attempts[-1])")),
     "stale-read": ("from memory", always("permit", "now() - self._asked_at < MAX_STALENESS")),
+
+    "barrier": (AT_BARRIER, never("arrival", "meeting.is_open or self.action")),
+    "barrier-found": ("has not found", always("barriers", "notice.action == pb.BARRIER_ACTION_ARRIVE")),
+    "barrier-action": ("has failed as written", always("action", "self._has_succeeded and call.error is None")),
+    "barrier-held": (AT_BARRIER, never("runner", "self._participant.hold()")),
+    "barrier-cancel": ('instead of "canceled"', never("barriers", "order.action == pb.BARRIER_ACTION_CANCEL")),
+    "barrier-answer": ("callback arrived", omit("incarnation", "self._barriers.on_answer(message.barrier_answer)")),
+    "barrier-stop": (AT_BARRIER, omit("arrival", "self._leave(meeting)")),
+    "watermark": ("lowest number", ("placements", "min(members", "max(members")),
 
     "route": ('address "first"', ("keys", '"big"', '"little"')),
     "route-move": ('address ""', ("router", "for o in update.owners]", "for o in update.owners if o.token]")),

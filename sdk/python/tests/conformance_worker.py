@@ -6,7 +6,7 @@ import os
 import sys
 import threading
 import time
-from contextlib import closing, suppress
+from contextlib import closing, contextmanager, suppress
 from http.client import HTTPConnection
 from urllib.parse import urlencode
 
@@ -14,6 +14,7 @@ import weir
 
 settings = json.loads(os.environ["WEIR_CONFORMANCE"])
 callbacks = settings.pop("callbacks").removeprefix("http://")
+has_barriers = settings.pop("barriers", False)
 ERRORS = {"fail": RuntimeError, "fatal": weir.Fatal, "fenced": weir.Fenced, "panic": SystemExit}
 
 
@@ -60,8 +61,44 @@ def steps(shard, reply):
         yield
 
 
+def next_barrier(shard, found):
+    """Reads the shard's stream. `found` has the barriers that it has had."""
+    reply = ask("stream", shard=shard.name)
+    if reply.isdigit():
+        shard.advance(int(reply))
+    elif reply != "ok" and reply not in found:
+        found.add(reply)
+        return reply
+    return shard.requested_barrier()
+
+
+@contextmanager
+def arriving(shard):
+    result = "completed"
+    try:
+        yield f"v{shard.name}"
+    except weir.BarrierCanceled:
+        result = "canceled"
+    except (weir.NotOwner, weir.WeirError, asyncio.CancelledError):
+        result = "failed"
+    ask("arrived", shard=shard.name, result=result)
+
+
+def act(shard, barrier):
+    values = ",".join(f"{a.shard}/{a.shard_count}:{a.value}" for a in barrier.arrivals)
+    obey(ask("action", shard=shard.name, name=barrier.name, values=values))
+
+
+async def act_in_loop(shard, barrier):
+    await asyncio.to_thread(act, shard, barrier)
+
+
 def in_thread(shard):
+    found = set()
     for _ in steps(shard, begin(shard)):
+        if has_barriers and (name := next_barrier(shard, found)):
+            with arriving(shard) as value:
+                shard.arrive(name, value)
         time.sleep(0.02)
 
 
@@ -70,7 +107,11 @@ async def in_task(shard):
     while not reply.done():
         with suppress(asyncio.CancelledError):
             await asyncio.wait([reply])
+    found = set()
     for _ in steps(shard, reply.result()):
+        if has_barriers and (name := next_barrier(shard, found)):
+            with arriving(shard) as value:
+                await shard.arrive_async(name, value)
         with suppress(asyncio.CancelledError):
             await asyncio.sleep(0.02)
 
@@ -116,6 +157,8 @@ if limit := settings.pop("lag_limit", 0):
     settings["lag"] = weir.Lag(measure_in_loop if sys.argv[1] == "asyncio" else measure, limit)
 if "failsafe" in settings:
     settings["failsafe"] = weir.Failsafe(settings["failsafe"], store("claim"), store("confirm"))
+if has_barriers:
+    settings["on_barrier"] = act_in_loop if sys.argv[1] == "asyncio" else act
 if settings.pop("probes", False):
     ask("probes", port=weir.serve_probes(0, "127.0.0.1").server_port)
 if settings.pop("router", False):
