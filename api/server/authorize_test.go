@@ -82,7 +82,10 @@ func mayCall(role string, m protoreflect.MethodDescriptor, ownName bool) bool {
 	case strings.HasPrefix(string(m.FullName()), "grpc."), name == "GetStatus", name == "ListMembers":
 		return true
 	case role == "worker":
-		ofGroup := []protoreflect.Name{"CreateGroup", "GetGroup", "ListShards", "GetOwner", "WatchOwners"}
+		ofGroup := []protoreflect.Name{
+			"CreateGroup", "GetGroup", "ListShards", "GetOwner", "WatchOwners",
+			"RequestBarrier", "GetGroupBarrier", "ListGroupBarriers", "CancelBarrier", "GetWatermark",
+		}
 		return ownName && (service == "NodeSession" || slices.Contains(ofGroup, name))
 	case service == "NodeSession", service == "NodeTasks":
 		return ownName && (role == "agent" || role == "server")

@@ -112,8 +112,10 @@ func TestEveryVerdictSurvivesTheWire(t *testing.T) {
 		fsm.ShardDispatcher: codes.FailedPrecondition, fsm.NodeNotEligible: codes.FailedPrecondition,
 		fsm.ResizeUnsupported: codes.FailedPrecondition, fsm.ResizeTooLarge: codes.FailedPrecondition,
 		fsm.GroupResized: codes.FailedPrecondition, fsm.GroupResizing: codes.FailedPrecondition, fsm.GroupProtected: codes.FailedPrecondition,
+		fsm.BarrierOpen: codes.FailedPrecondition, fsm.BarrierUnsupported: codes.FailedPrecondition, fsm.BarrierBegun: codes.FailedPrecondition,
+		fsm.BarrierCompleted: codes.FailedPrecondition,
 		// These are never a command's verdict. If one is, it must be reported as an internal error.
-		fsm.ReportCounted: codes.Internal, fsm.ReportInert: codes.Internal, fsm.ReportStale: codes.Aborted,
+		fsm.ReportCounted: codes.Internal, fsm.ReportInert: codes.Internal, fsm.ReportStale: codes.Aborted, fsm.BarrierCanceled: codes.Internal,
 	}
 	for _, reason := range fsm.Reasons() {
 		if reason == fsm.Accepted {

@@ -348,7 +348,7 @@ func TestEveryMutationSupportsDryRun(t *testing.T) {
 		_, cl := seeded(t)
 		ctx := within(t, soonEnough)
 		fields := (&weirv1.DryRunRequest{}).ProtoReflect().Descriptor().Oneofs().ByName("request").Fields()
-		require.Equal(t, 34, fields.Len())
+		require.Equal(t, 36, fields.Len())
 		for i := range fields.Len() {
 			f := fields.Get(i)
 			require.NotNil(t, f.Message().Fields().ByName("header"), "%s is a mutation", f.Name())

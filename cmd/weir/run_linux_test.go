@@ -174,6 +174,9 @@ wait`
 		return ""
 	})
 	wrapper.AwaitOutput(t, fmt.Sprintf("jobs 0/2 %d --help, a b\n", token))
+	_, err = server.api.RequestBarrier(t.Context(), "jobs", "checkpoint")
+	require.ErrorContains(t, err, "BARRIER_UNSUPPORTED")
+	require.ErrorContains(t, err, "weir run")
 	require.NoError(t, wrapper.Signal(closeTerminal()))
 	wrapper.RequireExit(t, 0)
 	require.Contains(t, wrapper.Output(), "no route\npassword=hunter2\n")

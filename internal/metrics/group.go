@@ -45,6 +45,16 @@ func groupMetrics() []family[serverStatus] {
 		groupLagGauge("weir_group_lag_seconds", "Highest lag of a shard, as the application measures it. Absent if no worker reports one.",
 			func(l *grouphealth.Lag) uint64 { return l.LagMS }),
 		groupLagGauge("weir_group_lag_limit_seconds", "Lag beyond which that shard is stalled.", func(l *grouphealth.Lag) uint64 { return l.LimitMS }),
+		labeled(prometheus.GaugeValue, "weir_group_watermark", "The number that every shard has reached. Absent until each has reported one.",
+			[]string{"group"}, emitGroupWatermarks),
+		groupBarrierMetric(prometheus.CounterValue, "weir_group_barriers_total", "Barriers that the group has opened. Absent until the first.",
+			func(b *grouphealth.Barriers) (float64, bool) { return float64(b.Opened), true }),
+		groupBarrierMetric(prometheus.GaugeValue, "weir_group_barrier_open_seconds", "Age of the group's open barrier, or 0.",
+			func(b *grouphealth.Barriers) (float64, bool) { return float64(b.OpenMS) / 1000, true }),
+		groupBarrierMetric(prometheus.GaugeValue, "weir_group_barrier_missing_shards", "Shards that have yet to arrive at the open barrier.",
+			func(b *grouphealth.Barriers) (float64, bool) { return float64(b.Missing), true }),
+		groupBarrierMetric(prometheus.GaugeValue, "weir_group_barrier_completed_age_seconds",
+			"Time since a barrier last completed. Absent if none of the group's last 256 has.", completedAge),
 		labeled(prometheus.GaugeValue, "weir_group_health", "1 for the group's current health state, 0 for the others.",
 			[]string{"group", "health"}, emitGroupHealth),
 		labeled(prometheus.GaugeValue, "weir_group_concern", "Present for each concern of the group: 1 if it requires action, 0 for a warning.",
@@ -72,6 +82,34 @@ func groupLagGauge(name, help string, readMS func(*grouphealth.Lag) uint64) fami
 			}
 		}
 	})
+}
+
+func groupBarrierMetric(kind prometheus.ValueType, name, help string, read func(*grouphealth.Barriers) (float64, bool)) family[serverStatus] {
+	return labeled(kind, name, help, []string{"group"}, func(s serverStatus, emit func(float64, ...string)) {
+		for group, h := range s.groups {
+			if h.Barriers == nil {
+				continue
+			}
+			if value, known := read(h.Barriers); known {
+				emit(value, group)
+			}
+		}
+	})
+}
+
+func completedAge(b *grouphealth.Barriers) (float64, bool) {
+	if b.SinceCompletedMS == nil {
+		return 0, false
+	}
+	return float64(*b.SinceCompletedMS) / 1000, true
+}
+
+func emitGroupWatermarks(s serverStatus, emit func(float64, ...string)) {
+	for group, h := range s.groups {
+		if h.Watermark > 0 {
+			emit(float64(h.Watermark), group)
+		}
+	}
 }
 
 func emitGroupHealth(s serverStatus, emit func(float64, ...string)) {

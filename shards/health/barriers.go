@@ -48,6 +48,35 @@ type BarrierWait struct {
 	For string
 }
 
+// Barriers sums up a group's barriers.
+type Barriers struct {
+	Opened uint64
+	// OpenMS and Missing are 0 unless a barrier is open.
+	OpenMS, Missing uint64
+	// SinceCompletedMS is nil unless a retained barrier has completed.
+	SinceCompletedMS *uint64
+}
+
+func (e *Evaluator) barriers() *Barriers {
+	if e.group.Chain.TS == 0 {
+		return nil
+	}
+	sum := &Barriers{Opened: e.group.Chain.TS}
+	for b := range e.View.GroupBarriers(&e.group) {
+		if b.Result == fsm.BarrierWritten {
+			sum.SinceCompletedMS = new(e.meta.TimeMS - b.EndedMS)
+			break
+		}
+		if b.Status != fsm.BarrierEnded {
+			sum.OpenMS = e.meta.TimeMS - b.OpenedMS
+		}
+		if _, behind, _ := e.View.BarrierProgress(b.Key); b.Status != fsm.BarrierEnded && !b.Begun() {
+			sum.Missing = uint64(behind)
+		}
+	}
+	return sum
+}
+
 // WaitOf explains the group's open barrier. It may read every shard.
 func (e *Evaluator) WaitOf(b fsm.Barrier) BarrierWait {
 	members, behind, _ := e.View.BarrierProgress(b.Key)

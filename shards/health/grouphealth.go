@@ -64,6 +64,10 @@ type Health struct {
 	// WatchedBy and Unwatched are as in weir.v1.Group.
 	WatchedBy []string
 	Unwatched string
+	// Watermark is 0 until every shard has reported a number.
+	Watermark uint64
+	// Barriers is nil for a group that has never had one.
+	Barriers *Barriers
 }
 
 // Finding is a problem and its next step.
@@ -129,7 +133,7 @@ func (e *Evaluator) Evaluate() Health {
 	h := Health{
 		Shards: c.shards, Running: c.working, Workers: e.countWorkers((*worker).heard),
 		Parked: c.parked.count, Failing: c.failing.count + c.quarantined, Unowned: c.unowned.count + c.excess.count, Stalled: c.stalled.count + c.saving,
-		Idle: e.idleWorkers(),
+		Idle: e.idleWorkers(), Watermark: e.group.Watermark.TS, Barriers: e.barriers(),
 	}
 	h.WatchedBy, h.Unwatched = e.watchers()
 	lag, awaitsLag := c.groupLag(h.WatchedBy)

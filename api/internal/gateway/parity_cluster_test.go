@@ -196,7 +196,9 @@ func overJSON(t *testing.T, c *cluster, name string, to fsm.ServerID) caller {
 func (c *cluster) withShards(t *testing.T, fields string) string {
 	if _, exists := c.Log.View().Group("counted"); !exists && strings.Contains(fields, "$SHARD") {
 		c.Log.MustApply(t, &fsm.SetFeatureLevel{Level: fsm.HighestLevel})
-		c.Log.MustApply(t, &fsm.RegisterNode{Node: "counted/w", Group: "counted", LeaseMS: 2000, ClockClass: 1, Protocol: 1, Resizable: true})
+		c.Log.MustApply(t, &fsm.RegisterNode{
+			Node: "counted/w", Group: "counted", LeaseMS: 2000, ClockClass: 1, Protocol: 1, Resizable: true, Barriers: fsm.BarriersArrive,
+		})
 		c.Log.MustApply(t, &fsm.CreateGroup{Name: "counted", Count: 2})
 		c.shards = c.Log.View().Meta().LastDispatcher
 	}

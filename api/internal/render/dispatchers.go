@@ -10,6 +10,9 @@ import (
 func Dispatcher(view *fsm.View, d fsm.Dispatcher) *weirv1.Dispatcher {
 	table, _ := view.Table(d.Table)
 	feed, _ := view.ChangefeedByID(table.Changefeed)
+	if feed.IsGroup() { // these only count a shard's arrivals, which Group.barrier describes
+		d.Position, d.Waits = fsm.Position{}, false
+	}
 	out := &weirv1.Dispatcher{
 		Id: uint64(d.ID), Changefeed: feed.Name, Schema: table.Schema, Table: table.Name, TableId: int64(table.ID),
 		Span: Span(d.Span), Phase: weirv1.Phase(d.Phase), Incarnation: uint64(d.Incarnation),
@@ -34,6 +37,9 @@ func Dispatcher(view *fsm.View, d fsm.Dispatcher) *weirv1.Dispatcher {
 
 // PlacementRecord renders an ended placement from a dispatcher's history.
 func PlacementRecord(view *fsm.View, r fsm.PlacementRecord) *weirv1.PlacementRecord {
+	if r.Group != 0 { // as in Dispatcher
+		r.Position = fsm.Position{}
+	}
 	return &weirv1.PlacementRecord{
 		Seq: r.Seq, Epoch: uint64(r.Epoch), Node: string(r.Node), Incarnation: uint64(r.Incarnation), HasRun: r.HasRun,
 		PlacedAt: r.PlacedAt, EndedAt: r.EndedAt, EndedMs: r.EndedMS, WallMs: r.WallMS, Reason: r.Reason, Detail: whyEnded(view, &r), RanMs: ranMS(&r),

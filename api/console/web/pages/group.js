@@ -155,6 +155,34 @@ function watchers({ name, lag, watchedBy, unwatched }, range) {
   );
 }
 
+/**
+ * Shows the open barrier, and the shards that it waits for.
+ * @param {api.GroupBarrier} barrier
+ */
+function openBarrier({ group, name, openMs, waitsFor, missing, shards: members, arrived }) {
+  const rest = members - arrived - missing.length;
+  const rows = table(missing, {
+    key: ({ shard }) => shard,
+    empty: "Every shard has arrived.",
+    columns: [
+      { label: "Not arrived", cell: ({ shard }) => shardLink(group, shard) },
+      { label: "Worker", cell: ({ node }) => ownerLink(node) },
+      { label: "Why", wide: true, cell: ({ detail }) => detail },
+    ],
+  });
+  return section("Barrier", [
+    h("p", {}, h("bdi", {}, name), ` has been open for ${duration(openMs)}, and waits for ${waitsFor}.`),
+    missing.length > 0 && rows,
+    missing.length > 0 && rest > 0 && note(`Shards with a problem come first. ${count(rest)} more have not arrived.`),
+  ]);
+}
+
+/** @param {api.Group} group */
+function watermarkTile({ watermark, watermarkHolder }) {
+  const tile = { label: "Watermark", value: watermark, detail: watermarkHolder?.detail };
+  return Number(watermark) > 0 && h("div", { key: "watermark" }, tiles([tile]));
+}
+
 /** @param {api.Group} group */
 function content(group) {
   const { name, parked } = group;
@@ -166,6 +194,8 @@ function content(group) {
   ]);
   return [
     concernCards(group.concerns),
+    group.barrier && openBarrier(group.barrier),
+    watermarkTile(group),
     watchers(group, range),
     workers(group),
     group.shards > 0 &&

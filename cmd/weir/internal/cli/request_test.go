@@ -141,6 +141,10 @@ func repeatEveryMutation(t *testing.T) {
 		do(ExitOK, line)
 		r.settle()
 	}
+	do(ExitRejected, "group barrier h b")
+	do(ExitOK, "group create k --shards 1")
+	do(ExitRejected, "group barrier k b --cancel")
+	do(ExitOK, "group barrier k b --no-wait")
 	repeatAll()
 
 	parser, err := newParser(&call.Call{}, nil)

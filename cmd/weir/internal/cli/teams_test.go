@@ -38,7 +38,8 @@ import (
 var teamRules = map[string]string{
 	"denies foreign objects": `CreateGroup GetGroup UpdateGroup ChangeShards ResizeGroup Reshard PauseGroup ResumeGroup RemoveGroup ListShards GetOwner
 		WatchOwners GetNode FenceNode StartDrain ClearDrain ConfigureNode RemoveNode PinDispatcher AdmitOperator CancelOperator GetOperator
-		WaitOperator ExplainOperator GetDispatcher GetHistory ExplainDispatcher DryRun ListSeries`,
+		WaitOperator ExplainOperator GetDispatcher GetHistory ExplainDispatcher DryRun ListSeries
+		RequestBarrier GetGroupBarrier ListGroupBarriers CancelBarrier GetWatermark`,
 	"lists its own": `ListGroups ListNodes ListOperators ListDispatchers ListOwnership ListConcerns ListEvents ListEntries Watch GetStatus`,
 	"names nothing": `ListChangefeeds ListBarriers ListTroubledSpans GetServerStatus ListMembers GetPolicy ExplainRequest`,
 	"is denied": `CreateBackup GetBarrier DecideBarrier ExplainBarrier CreateChangefeed GetChangefeed PauseChangefeed UpdateChangefeed ResumeChangefeed
@@ -73,6 +74,9 @@ func valueFor(f protoreflect.FieldDescriptor, objects jsonObject) (any, bool) {
 	name, message := string(f.Name()), string(f.Parent().Name())
 	if name == "name" && (strings.Contains(message, "Node") || strings.Contains(message, "Drain")) {
 		name = "node"
+	}
+	if name == "name" && f.ContainingMessage().Fields().ByName("group") != nil && strings.Contains(message, "Barrier") {
+		name = "barrier" // which is no object of its own
 	}
 	value, known := objects[name]
 	_, isText := value.(string)

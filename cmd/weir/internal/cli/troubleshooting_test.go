@@ -264,6 +264,18 @@ var concernIncidents = map[string]func(*stage){
 		s.must("group park orders 2")
 		s.must("group resize orders --shards 8")
 	},
+	"BARRIER_WAITING": func(s *stage) {
+		s.work("w1", withoutShard2)
+		s.must("group barrier orders checkpoint-17 --no-wait")
+	},
+	"BARRIER_TIMED_OUT": func(s *stage) {
+		s.work("w1", withoutShard2)
+		s.must("group barrier orders checkpoint-17 --no-wait --deadline 5s")
+	},
+	"BARRIER_ACTION_FAILED": func(s *stage) {
+		s.work("w1", arriving(""), withAction(func(context.Context) error { return errRefused }))
+		s.must("group barrier orders checkpoint-17 --no-wait")
+	},
 	"WORKER_MAY_CONTINUE": func(s *stage) {
 		db := s.sqlite()
 		s.work("w1", idle, func(c *shards.Config) { c.Failsafe = shardsql.Failsafe(db, time.Hour) })
@@ -319,6 +331,10 @@ var problemIncidents = map[string]func(*stage){
 			func(c *shards.Config) { c.Abort = func(error) {} })
 		s.work("w2", idle)
 		s.run("group drain orders w1")
+	},
+	"BARRIER_BLOCKED": func(s *stage) {
+		s.must("group park orders 1")
+		s.work("w1", inShard2(func(ctx context.Context, shard *shards.Shard) error { return shard.Arrive(ctx, "day-4", "") }))
 	},
 	"PARKED_ON_REQUEST": func(s *stage) { s.must("group park orders 2") },
 	"SHARD_LAGGING":     concernIncidents["SHARD_STALLED"],

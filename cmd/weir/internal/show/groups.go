@@ -33,6 +33,10 @@ type Group struct {
 	Lag                *GroupLag         `json:"lag,omitempty"`
 	WatchedBy          []string          `json:"watched_by,omitempty"`
 	Unwatched          string            `json:"unwatched,omitempty"`
+	// Barrier is the open one. Watermark is a string in JSON, because it can exceed 2^53.
+	Barrier         *GroupBarrier    `json:"barrier,omitempty"`
+	Watermark       int64            `json:"watermark,omitempty,string"`
+	WatermarkHolder *WatermarkHolder `json:"watermark_holder,omitempty"`
 	// Nodes are the workers that have not ended. They are omitted in lists.
 	Nodes []Node `json:"nodes,omitempty"`
 }
@@ -93,6 +97,7 @@ func GroupRow(g *weirv1.Group) Group {
 		Shards: g.GetShards(), Running: g.GetRunning(), Parked: g.GetParked(), Workers: g.GetWorkers(), Health: g.GetHealth(),
 		MaxShardsPerWorker: g.GetMaxShardsPerWorker(), Concerns: []Concern{}, Resized: g.GetResized(), ResizeLeft: g.GetResizeLeft(),
 		Protected: g.GetProtected(), WatchedBy: g.GetWatchedBy(), Unwatched: g.GetUnwatched(),
+		Barrier: GroupBarrierRow(g.GetBarrier()), Watermark: g.GetWatermark(), WatermarkHolder: WatermarkHolderRow(g.GetWatermarkHolder()),
 	}
 	if lag := g.GetLag(); lag != nil {
 		row.Lag = &GroupLag{LagMS: int64(lag.GetLagMs()), Shard: lag.GetShard(), LimitMS: int64(lag.GetLimitMs())}

@@ -94,6 +94,8 @@ func (s *Status) groupLines(limit int) []string {
 		g.Add(group.Name, group.Health, fmt.Sprintf("%d of %d", group.Running, group.Shards), strconv.Itoa(int(group.Workers)))
 	}
 	g.AddColumnIfUsed("LAG", func(i int) string { return s.Groups[i].BriefLag() })
+	g.AddColumnIfUsed("WATERMARK", func(i int) string { return s.Groups[i].BriefWatermark() })
+	g.AddColumnIfUsed("BARRIER", func(i int) string { return s.Groups[i].Barrier.Brief() })
 	g.AddColumnIfUsed("WATCHED BY", func(i int) string {
 		return s.Groups[i].Watchers() + textIf(s.Groups[i].Unwatched != "", " (may miss a handler that does no work)")
 	})

@@ -65,6 +65,8 @@ func (x *Call) workStoppedBy(ctx context.Context, req proto.Message) (string, er
 	case *weirv1.RemoveGroupRequest:
 		g, err := x.API.Group(ctx, r.GetName(), nil)
 		return DescribeIf(g.GetWorkers() > 0 && !g.GetProtected(), "%s, and deletes its shards and settings", groupWork(g)), err
+	case *weirv1.CancelBarrierRequest:
+		return x.actionStoppedBy(ctx, r)
 	case *weirv1.ChangeShardsRequest:
 		return x.shardsStoppedBy(ctx, r)
 	case *weirv1.PauseChangefeedRequest:
@@ -99,6 +101,13 @@ func DescribeIf(live bool, format string, args ...any) string {
 		return ""
 	}
 	return fmt.Sprintf(format, args...)
+}
+
+func (x *Call) actionStoppedBy(ctx context.Context, req *weirv1.CancelBarrierRequest) (string, error) {
+	g, err := x.API.Group(ctx, req.GetGroup(), nil)
+	b := g.GetBarrier()
+	return DescribeIf(req.GetForce() && b.GetName() == req.GetName() && b.GetActor() != nil,
+		"shard %s and the action that it runs, which may commit meanwhile", b.GetActor().GetShard()), err
 }
 
 func groupWork(g *weirv1.Group) string {

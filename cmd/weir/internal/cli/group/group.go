@@ -38,6 +38,10 @@ type Commands struct {
 	Pause   groupPause   `cmd:"" help:"Stop every shard of a group."`
 	Resume  groupResume  `cmd:"" help:"Resume a paused group, or shards that are parked or isolated."`
 	Remove  groupRemove  `cmd:"" help:"Remove a group and its shards."`
+
+	Barrier   groupBarrier   `cmd:"" help:"Stop all shards at a clean point for the group's action, and print their values."`
+	Barriers  groupBarriers  `cmd:"" help:"List a group's recent barriers."`
+	Watermark groupWatermark `cmd:"" help:"Print the number that every shard has reached, or wait for it to rise."`
 }
 
 // SettingFlags holds the settings of a group besides its placement rules.

@@ -113,6 +113,8 @@ func printGroup(x *call.Call, row *show.Group) error {
 		{"watched by", row.Watchers()},
 		{"shards", fmt.Sprintf("%d %s: %d running, %d parked", row.Shards, row.Kind(), row.Running, row.Parked)},
 		{"resize", row.Resize()},
+		{"barrier", row.Barrier.Describe()},
+		{"watermark", row.DescribeWatermark()},
 		{"workers", call.Number(uint64(row.Workers))},
 		{"requires", show.Labels(row.Require)},
 		{"spread by", row.SpreadBy},
@@ -134,8 +136,8 @@ func printGroup(x *call.Call, row *show.Group) error {
 			return err
 		}
 	}
-	if len(row.Nodes) == 0 {
-		return nil
+	if err := printMissingShards(x, row.Barrier); err != nil || len(row.Nodes) == 0 {
+		return err
 	}
 	g := show.NewGrid("WORKER", "STATUS", "LEASE", "SHARDS", "ADDRESS")
 	for i := range row.Nodes {
