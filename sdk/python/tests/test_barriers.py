@@ -2,11 +2,14 @@
 
 import asyncio
 import threading
+import time
 
 import pytest
 
 import weir
+from weir import _barriers
 from weir.testing import eventually
+from weir.v1 import session_pb2 as pb
 
 
 def in_thread(shard):
@@ -103,7 +106,10 @@ def test_an_action_that_returns_for_a_stop_is_run_again_by_a_held_shard(weir_clu
 
     def handler(shard):
         log.append("handler")
-        in_thread(shard)
+        try:
+            in_thread(shard)
+        finally:
+            time.sleep(0.5)  # a report of the action would precede the final report
 
     def interrupted(shard, barrier):
         acting.set()
@@ -155,3 +161,19 @@ def test_invalid_names_and_values_are_refused(weir_cluster):
         with pytest.raises(ValueError):
             shard.arrive(name, value)
     assert shard.owned()
+
+
+def test_arrivals_are_sent_together_in_reports_of_limited_size(monkeypatch):
+    monkeypatch.setattr(_barriers, "now", lambda: 100.0)
+    notice = pb.BarrierOrder(name="b", action=pb.BARRIER_ACTION_ARRIVE, key=pb.BarrierKey(changefeed_id=1))
+    barriers, pairs = _barriers.Barriers(True, lambda: None), [(number, 1) for number in range(2500)]
+    for pair in pairs:
+        barriers.join(pair, notice, lambda: None)
+    for pair in pairs:
+        assert barriers.due() is None
+        barriers.arrive(barriers.newest, pair, "")
+    sizes = []
+    while message := barriers.due():
+        sizes.append(len(message.reports[0].pairs))
+        barriers.on_answer(pb.BarrierAnswer(seq=message.seq, answers=[pb.REPORT_ANSWER_COUNTED] * sizes[-1]))
+    assert sizes == [2000, 500]
