@@ -11,7 +11,7 @@ func (m *CreateGroup) Code(c *wire.Coder) {
 	wire.Uint32(c, &m.Count)
 	wire.Slice(c, &m.Shards, wire.Str[string])
 	m.Placement.code(c)
-	codeGroupSettings(c, &m.MaxPerWorker, &m.Protected)
+	codeGroupSettings(c, &m.MaxPerWorker, &m.Protected, &m.Tolerance)
 }
 
 // Kind implements [Command].
@@ -22,7 +22,10 @@ func (m *ChangeShards) Code(c *wire.Coder) {
 	wire.Str(c, &m.Group)
 	wire.Slice(c, &m.Add, wire.Str[string])
 	wire.Slice(c, &m.Remove, wire.Str[string])
-	wire.Optional(c, func(c *wire.Coder) { wire.Slice(c, &m.Park, wire.Str[string]) })
+	wire.Optional(c,
+		func(c *wire.Coder) { wire.Slice(c, &m.Park, wire.Str[string]) },
+		func(c *wire.Coder) { c.Uint64(&m.SeenIndex) },
+	)
 }
 
 // Kind implements [Command].
@@ -32,15 +35,21 @@ func (*UpdateGroup) Kind() CommandKind { return KindUpdateGroup }
 func (m *UpdateGroup) Code(c *wire.Coder) {
 	wire.Str(c, &m.Name)
 	m.Placement.code(c)
-	codeGroupSettings(c, &m.MaxPerWorker, &m.Protected)
+	codeGroupSettings(c, &m.MaxPerWorker, &m.Protected, &m.Tolerance)
 }
 
 // codeGroupSettings codes the optional fields of CreateGroup and UpdateGroup.
-func codeGroupSettings(c *wire.Coder, maxPerWorker *uint32, protected *bool) {
+func codeGroupSettings(c *wire.Coder, maxPerWorker *uint32, protected *bool, tolerance *Tolerance) {
 	wire.Optional(c,
 		func(c *wire.Coder) { wire.Uint32(c, maxPerWorker) },
 		func(c *wire.Coder) { c.Bool(protected) },
+		tolerance.code,
 	)
+}
+
+func (t *Tolerance) code(c *wire.Coder) {
+	c.Bool(&t.Set)
+	wire.Uint32(c, &t.Shards)
 }
 
 // Kind implements [Command].
@@ -49,6 +58,7 @@ func (*PauseGroup) Kind() CommandKind { return KindPauseGroup }
 // Code implements [Command].
 func (m *PauseGroup) Code(c *wire.Coder) {
 	wire.Str(c, &m.Name)
+	wire.Optional(c, func(c *wire.Coder) { c.Uint64(&m.SeenIndex) })
 }
 
 // Kind implements [Command].
@@ -58,6 +68,10 @@ func (*ResumeGroup) Kind() CommandKind { return KindResumeGroup }
 func (m *ResumeGroup) Code(c *wire.Coder) {
 	wire.Str(c, &m.Name)
 	wire.Slice(c, &m.Shards, wire.Str[string])
+	wire.Optional(c, func(c *wire.Coder) {
+		c.Bool(&m.Failed)
+		c.Uint64(&m.SeenIndex)
+	})
 }
 
 // Kind implements [Command].

@@ -79,6 +79,7 @@ func (f *Changefeed) code(c *wire.Coder) {
 		},
 		f.Catalog.code,
 		func(c *wire.Coder) { c.Bool(&f.Protected) },
+		f.Tolerance.code,
 	)
 }
 

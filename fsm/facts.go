@@ -160,6 +160,15 @@ func shardCountFacts(group Changefeed, shards int) Facts {
 // Shards returns the number of shards that an accepted [ChangeShards] has added, or that an accepted [ResumeGroup] has unparked.
 func (f Facts) Shards() uint64 { return f.Have }
 
+func resumedFacts(group Changefeed, unparked, stillParked int) Facts {
+	f := shardCountFacts(group, unparked)
+	f.Want = uint64(stillParked)
+	return f
+}
+
+// StillParked returns the number of parked shards that an accepted [ResumeGroup] without names has left parked.
+func (f Facts) StillParked() uint64 { return f.Want }
+
 // BarrierName returns the name of a group's barrier, in a verdict that is about one.
 func (f Facts) BarrierName() string { return f.Limit }
 

@@ -22,6 +22,7 @@ type CreateGroup struct {
 	Placement    PlacementRules
 	MaxPerWorker uint32
 	Protected    bool
+	Tolerance    Tolerance
 }
 
 func (m *CreateGroup) apply(s *State, x entryContext) Verdict {
@@ -36,7 +37,7 @@ func (m *CreateGroup) apply(s *State, x entryContext) Verdict {
 	group := Changefeed{
 		ID: s.meta.LastChangefeed, Name: m.Name, Status: ChangefeedRunning, SinkFenced: true, Run: s.nextRun(),
 		CreatedAt: x.index, StatusAt: x.index, StatusBy: x.by, Placement: m.Placement, Group: spec, MaxPerWorker: m.MaxPerWorker,
-		Protected: m.Protected,
+		Protected: m.Protected, Tolerance: m.Tolerance,
 	}
 	s.setChangefeed(group)
 	for i := range int(m.Count) {
@@ -60,7 +61,7 @@ func (m *CreateGroup) admissible(s *State) Verdict {
 	if v := checkShardNames(m.Shards); !v.OK() {
 		return v
 	}
-	if v := s.checkGroupRules(m.Placement, m.MaxPerWorker, m.Protected); !v.OK() {
+	if v := s.checkGroupRules(m.Placement, m.MaxPerWorker, m.Protected, m.Tolerance); !v.OK() {
 		return v
 	}
 	if old, taken := s.ChangefeedOrGroup(m.Name); taken {
@@ -69,7 +70,10 @@ func (m *CreateGroup) admissible(s *State) Verdict {
 	return s.roomForDispatchers(int(m.Count) + len(m.Shards))
 }
 
-func (d *data) checkGroupRules(rules PlacementRules, maxPerWorker uint32, protected bool) Verdict {
+func (d *data) checkGroupRules(rules PlacementRules, maxPerWorker uint32, protected bool, tolerance Tolerance) Verdict {
+	if v := d.RequireLevel(Level8); tolerance != (Tolerance{}) && !v.OK() {
+		return v
+	}
 	if v := d.RequireLevel(Level6); protected && !v.OK() {
 		return v
 	}
@@ -115,8 +119,10 @@ func (s *State) shardsNamed(group Changefeed, names []string) ([]Table, Verdict)
 type ChangeShards struct {
 	Group       string
 	Add, Remove []string
-	// Park stops these shards until a [ResumeGroup]. It cannot be combined with the other lists.
+	// Park stops these shards until a [ResumeGroup] names them. It cannot be combined with the other lists.
 	Park []string
+	// SeenIndex guards the shards to remove or to park; see checkUnchanged.
+	SeenIndex uint64
 }
 
 func (m *ChangeShards) apply(s *State, x entryContext) Verdict {
@@ -136,6 +142,9 @@ func (m *ChangeShards) apply(s *State, x entryContext) Verdict {
 	}
 	removed, v := s.shardsNamed(group, m.Remove)
 	if !v.OK() {
+		return v
+	}
+	if v := s.checkShardsUnchanged(group, removed, m.SeenIndex); !v.OK() {
 		return v
 	}
 	added := slices.DeleteFunc(slices.Clone(m.Add), func(name string) bool {
@@ -175,77 +184,34 @@ func (m *ChangeShards) park(s *State, group Changefeed, x entryContext) Verdict 
 	if !v.OK() {
 		return v
 	}
+	if v := s.checkShardsUnchanged(group, shards, m.SeenIndex); !v.OK() {
+		return v
+	}
 	for _, t := range shards {
 		s.parkOnRequest(t, x)
 	}
 	return accepted(shardCountFacts(group, 0))
 }
 
-// UpdateGroup replaces the placement rules of a group, which may be running, its limit of shards per worker, and its protection.
+// UpdateGroup replaces the placement rules of a group, which may be running, its limits, and its protection.
 type UpdateGroup struct {
 	Name         string
 	Placement    PlacementRules
 	MaxPerWorker uint32
 	Protected    bool
+	Tolerance    Tolerance
 }
 
 func (m *UpdateGroup) apply(s *State, _ entryContext) Verdict {
-	if v := s.checkGroupRules(m.Placement, m.MaxPerWorker, m.Protected); !v.OK() {
+	if v := s.checkGroupRules(m.Placement, m.MaxPerWorker, m.Protected, m.Tolerance); !v.OK() {
 		return v
 	}
 	group, v := s.groupNamed(m.Name)
 	if v.OK() {
-		group.Placement, group.MaxPerWorker, group.Protected = m.Placement, m.MaxPerWorker, m.Protected
+		group.Placement, group.MaxPerWorker, group.Protected, group.Tolerance = m.Placement, m.MaxPerWorker, m.Protected, m.Tolerance
 		s.setChangefeed(group)
 	}
 	return v
-}
-
-// PauseGroup stops every shard of a group. [Facts.Stopping] is the number of shards that it is stopping.
-type PauseGroup struct{ Name string }
-
-func (m *PauseGroup) apply(s *State, x entryContext) Verdict {
-	group, v := s.groupNamed(m.Name)
-	if !v.OK() {
-		return v
-	}
-	s.interruptBarrier(group.ID, "the group was paused", x)
-	return s.pause(group, x)
-}
-
-// ResumeGroup ends the pause of a group, unparks its shards and forgets all failures and crashes. [Facts.Shards] is the number of shards
-// that were parked.
-type ResumeGroup struct {
-	Name string
-	// Shards, unless empty, restricts the command to these shards. The group must then not be paused.
-	Shards []string
-}
-
-func (m *ResumeGroup) apply(s *State, x entryContext) Verdict {
-	group, v := s.groupNamed(m.Name)
-	if !v.OK() {
-		return v
-	}
-	if v := checkShardNames(m.Shards); !v.OK() {
-		return v
-	}
-	shards, v := s.shardsNamed(group, m.Shards)
-	switch {
-	case !v.OK():
-		return v
-	case len(shards) == 0:
-		shards = s.tablesOfFeed(group.ID)
-		group.WorkerCrashes = WorkerCrashes{}
-		s.forgetWorkerLosses(group.ID)
-		s.forgetWarmUpFailures(group.ID)
-	case group.stopped():
-		return rejected(GroupPaused, feedFacts(group))
-	}
-	if group.stopped() {
-		group.Status, group.StatusAt, group.StatusBy = ChangefeedRunning, x.index, x.by
-	}
-	s.setChangefeed(group)
-	return accepted(shardCountFacts(group, s.resumeShards(shards)))
 }
 
 // RemoveGroup removes a group and its shards. The name is released when the last shard has stopped.

@@ -25,6 +25,15 @@ func (t *Table) IsParked() bool { return t.Parked.At != 0 }
 // IsParkedOnRequest reports whether a user has parked the shard.
 func (t *Table) IsParkedOnRequest() bool { return t.Parked.Reason == ParkedOnRequest }
 
+func (t *Table) isParkedByError() bool { return t.IsParked() && !t.IsParkedOnRequest() && !t.Dropping }
+
+// Tolerance is the number of a group's shards that may fail before its health requires action. Apply only stores it.
+type Tolerance struct {
+	// Set is false for the default, which depends on the group's size.
+	Set    bool
+	Shards uint32
+}
+
 // checkReplaceable rejects a split or a merge of a shard that a user has parked, because the new shards would run its keys again. One
 // that has failed may be replaced, since its count may be the cause.
 func (d *data) checkReplaceable(group *Changefeed, rows []Dispatcher) Verdict {
@@ -42,6 +51,9 @@ func (s *State) parkIfShard(row Dispatcher, why endCause, x entryContext) {
 	if feed, _ := s.ChangefeedByID(t.Changefeed); !feed.IsGroup() || row.Leaving {
 		return
 	}
+	if t.IsParkedOnRequest() && s.separatesParkingFromPause() { // the shard has failed during that stop, as its history says
+		return
+	}
 	t.Parked = Parking{At: x.index, WallMS: x.wallMS, Reason: why.reason, Detail: why.detail}
 	s.setTable(t)
 	s.interruptBarrier(t.Changefeed, "shard "+t.Name+" was parked after a fatal error", x)
@@ -50,9 +62,9 @@ func (s *State) parkIfShard(row Dispatcher, why endCause, x entryContext) {
 	}
 }
 
-// parkOnRequest leaves a parked shard as it is, so that its fatal error stays visible.
+// parkOnRequest also takes over a shard that a fatal error has parked, which then raises no concern. The error stays in its history.
 func (s *State) parkOnRequest(t Table, x entryContext) {
-	if t.IsParked() {
+	if t.IsParkedOnRequest() || (t.IsParked() && !s.separatesParkingFromPause()) {
 		return
 	}
 	t.Parked = Parking{At: x.index, WallMS: x.wallMS, Reason: ParkedOnRequest, Detail: prefixed("by ", x.by)}

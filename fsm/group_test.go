@@ -1,6 +1,7 @@
 package fsm_test
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -48,7 +49,7 @@ func TestRejectedGroupCommandsSayWhatToDo(t *testing.T) {
 		require.Contains(t, c.do(command).Sentence(), advice)
 	}
 	advises(&fsm.PauseGroup{Name: "other"}, "weir group list")
-	advises(&fsm.CreateGroup{Name: "jobs"}, "group jobs exists; choose another name")
+	advises(&fsm.CreateGroup{Name: "jobs"}, "group jobs exists; change it with weir group update")
 	advises(&fsm.ChangeShards{Group: "jobs", Remove: []string{"c"}}, "weir group shards jobs")
 	advises(&fsm.ChangeShards{Group: "jobs", Add: make([]string, fsm.MaxShardsPerCommand+1)}, "send several")
 
@@ -104,4 +105,40 @@ func TestNoResizeRunsTheKeysOfAShardThatAUserHasParked(t *testing.T) {
 	require.Equal(t, fsm.ShardParked, c.do(&fsm.ResizeGroup{Name: "jobs", Count: 2}).Reason)
 	c.ok(&fsm.ResumeGroup{Name: "jobs"})
 	c.ok(merge)
+}
+
+func TestAStopOrderFollowsItsCauseWhileTheStopIsUnderWay(t *testing.T) {
+	c, group := groupCluster(t)
+	c.ok(&fsm.AnnounceServer{Server: "s1", HighestLevel: fsm.Level8})
+	c.ok(&fsm.SetFeatureLevel{Level: fsm.Level8})
+	_, row, _ := c.s.Shard(group, "a")
+	for _, step := range []struct {
+		command fsm.Command
+		want    fsm.StopCause
+	}{
+		{&fsm.PauseGroup{Name: "jobs"}, fsm.StopPause},
+		{&fsm.ResumeGroup{Name: "jobs"}, fsm.StopMove},
+		{&fsm.ChangeShards{Group: "jobs", Park: []string{"a"}}, fsm.StopPark},
+		{&fsm.PauseGroup{Name: "jobs"}, fsm.StopPark},
+		{&fsm.ChangeShards{Group: "jobs", Remove: []string{"a"}}, fsm.StopShardRemoved},
+		{&fsm.RemoveGroup{Name: "jobs"}, fsm.StopGroupRemoved},
+	} {
+		c.ok(step.command)
+		orders := slices.Collect(c.s.Orders(row.Incarnation))
+		require.Len(t, orders, 1)
+		require.Equal(t, step.want, orders[0].Cause, "after %s", step.command.Kind())
+	}
+}
+
+func TestTheFieldsOfLevel8AreRejectedBelowIt(t *testing.T) {
+	c, _ := groupCluster(t)
+	for _, command := range []fsm.Command{
+		&fsm.CreateGroup{Name: "other", Tolerance: fsm.Tolerance{Set: true}},
+		&fsm.UpdateGroup{Name: "jobs", Tolerance: fsm.Tolerance{Set: true}},
+		&fsm.ChangeShards{Group: "jobs", Remove: []string{"a"}, SeenIndex: 100},
+		&fsm.PauseGroup{Name: "jobs", SeenIndex: 100},
+		&fsm.ResumeGroup{Name: "jobs", Failed: true},
+	} {
+		require.Equal(t, fsm.FeatureLevel, c.do(command).Reason, command.Kind())
+	}
 }

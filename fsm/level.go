@@ -22,7 +22,7 @@ const (
 	// Level7 records which cursors each shard has used, and lets a user park a shard.
 	Level7 = 7
 	// Level8 deletes the text of workers that earlier releases have stored, and stops changefeeds without a pattern from taking new tables.
-	// It gives groups barriers and a watermark. It is not released yet.
+	// It gives groups barriers, a watermark and a tolerance for failing shards, and separates parking from pausing. It is not released yet.
 	Level8 = 8
 	// MinLevel is the lowest level at which a cluster serves requests. Lower levels are only replayed.
 	MinLevel = Level7

@@ -120,3 +120,7 @@ func (d *data) givesNamesOnce() bool { return d.atRecordedLevel(Level8) }
 
 // Before, a group had neither barriers nor a watermark.
 func (d *data) hasGroupBarriers() bool { return d.atLevel(Level8) }
+
+// Before, the end of a pause also unparked every shard, and no shard could be resumed during a pause. A fatal error replaced a user's
+// parking, and a user could not take over a shard that an error had parked.
+func (d *data) separatesParkingFromPause() bool { return d.atRecordedLevel(Level8) }

@@ -115,3 +115,10 @@ func (t TableRef) String() string {
 	}
 	return t.Schema + "." + t.Name
 }
+
+// String returns the cause's name.
+func (c StopCause) String() string {
+	return enumName([]string{
+		StopMove: "move", StopPause: "pause", StopPark: "park", StopShardRemoved: "shard-removed", StopGroupRemoved: "group-removed",
+	}, c)
+}

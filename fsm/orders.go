@@ -16,6 +16,18 @@ const (
 	OrderWarmUp
 )
 
+// StopCause says why a shard must stop. If several apply, an order has the highest.
+type StopCause uint8
+
+// The causes of a stop. It is zero for a changefeed's dispatcher, and for a placement that is no longer current.
+const (
+	StopMove StopCause = iota + 1 // the work continues with another owner, after a move or a resize
+	StopPause
+	StopPark
+	StopShardRemoved
+	StopGroupRemoved
+)
+
 // Order tells a node to start or stop a placement. Orders are not stored: the leader derives them from the state and
 // retransmits them until it changes. They are sent with the term and index of that state, and a node rejects any older than
 // the newest it has accepted.
@@ -26,6 +38,8 @@ type Order struct {
 	Operator   OpID
 	// Work is set for a start and a warm-up.
 	Work Work
+	// Cause is set for the stop of a shard. It follows from the state, so it can change between retransmissions.
+	Cause StopCause
 }
 
 // Work is the configuration that a node needs to start a dispatcher.
@@ -82,8 +96,29 @@ func (d *data) order(row Dispatcher) Order {
 	if row.Phase == Starting {
 		o.Kind, o.Work = OrderStart, d.workOf(row)
 		o.Work.Barrier = d.noticeOf(o.Work.ChangefeedID)
+	} else {
+		o.Cause = d.StopCauseOf(row)
 	}
 	return o
+}
+
+// StopCauseOf returns why a dispatcher in the phase Stopping must stop.
+func (d *data) StopCauseOf(row Dispatcher) StopCause {
+	shard, _ := d.Table(row.Table)
+	switch group, _ := d.ChangefeedByID(shard.Changefeed); {
+	case !group.IsGroup():
+		return 0
+	case group.Status == ChangefeedIsRemoving:
+		return StopGroupRemoved
+	case shard.Dropping && group.Group.Kind == GroupNamed: // the keys of a numbered shard pass to others
+		return StopShardRemoved
+	case shard.IsParked():
+		return StopPark
+	case group.stopped():
+		return StopPause
+	default:
+		return StopMove
+	}
 }
 
 func (d *data) workOf(row Dispatcher) Work {

@@ -115,8 +115,9 @@ const (
 	BarrierBegun
 	BarrierCompleted
 	BarrierCanceled // only an answer to a report
+	GroupChanged
 
-	lastReason = BarrierCanceled
+	lastReason = GroupChanged
 )
 
 // String returns the stable code.
@@ -152,6 +153,7 @@ func (r Reason) String() string {
 		ResizeUnsupported: "RESIZE_UNSUPPORTED", ResizeTooLarge: "RESIZE_TOO_LARGE", GroupResized: "GROUP_RESIZED", GroupResizing: "GROUP_RESIZING",
 		GroupProtected: "GROUP_PROTECTED", BarrierOpen: "BARRIER_OPEN", BarrierUnsupported: "BARRIER_UNSUPPORTED",
 		BarrierBegun: "BARRIER_BEGUN", BarrierCompleted: "BARRIER_COMPLETED", BarrierCanceled: "BARRIER_CANCELED",
+		GroupChanged: "GROUP_CHANGED",
 	}, r)
 }
 

@@ -61,3 +61,19 @@ func (s *State) initOrigins() {
 		s.resetOrigins(feed)
 	}
 }
+
+// resumeGroupAndShards is ResumeGroup below level 8, where ending a pause also unparked every shard.
+func (s *State) resumeGroupAndShards(group Changefeed, shards []Table, x entryContext) Verdict {
+	switch {
+	case len(shards) == 0:
+		shards = s.tablesOfFeed(group.ID)
+		s.forgetCrashes(&group)
+	case group.stopped():
+		return rejected(GroupPaused, feedFacts(group))
+	}
+	if group.stopped() {
+		group.Status, group.StatusAt, group.StatusBy = ChangefeedRunning, x.index, x.by
+	}
+	s.setChangefeed(group)
+	return accepted(shardCountFacts(group, s.resumeShards(shards)))
+}

@@ -128,6 +128,8 @@ type Changefeed struct {
 	Resizing      Resizing
 	// Protected keeps a group from being removed. It is false below level 6.
 	Protected bool
+	// Tolerance is zero below level 8.
+	Tolerance Tolerance
 }
 
 // Table is a table of a changefeed, or a shard of a group.

@@ -170,6 +170,12 @@ func commonSentences() map[Reason]func(Facts) explanation {
 			case LimitTeamShards:
 				return says("this would make %d %s, and the limit is %d", used, name, limit).
 					next("use fewer shards in the team's groups, or have an administrator make this change or raise max_dispatchers")
+			case LimitShardsPerChange:
+				return says("this would make %d %s, and the limit is %d; nothing was changed", used, name, limit).
+					next("make a part of the change first, for example with: weir group add GROUP --file FILE")
+			case LimitShardsByWorker:
+				return says("this would make %d %s, and the limit is %d", used, name, limit).
+					next("use a certificate from: weir tls issue operator NAME --group GROUP")
 			case limitNodes:
 				return reached.next("remove ended nodes with weir node remove, or raise the limit with: weir policy set max_nodes=N")
 			default:
@@ -456,7 +462,16 @@ func groupSentences() map[Reason]func(Facts) explanation {
 			return says("no group is named %s", f.Changefeed).next("list them with: weir group list")
 		},
 		GroupExists: func(f Facts) explanation {
-			return says("group %s exists", f.Changefeed).next("choose another name, or remove it first")
+			return says("group %s exists", f.Changefeed).
+				next("change it with weir group update or weir group apply, or choose another name")
+		},
+		GroupChanged: func(f Facts) explanation {
+			if f.Table != "" {
+				return says("shard %s of group %s has been parked or created since the request was prepared; nothing was changed", f.Table, f.Changefeed).
+					next("check it before you try again: weir group explain %s", GroupArguments(f.Changefeed, f.Table))
+			}
+			return says("group %s has been paused, resumed or created since the request was prepared; nothing was changed", f.Changefeed).
+				next("check it before you try again: weir group get %s", f.Changefeed)
 		},
 		GroupPaused: func(f Facts) explanation {
 			return says("group %s is paused", f.Changefeed).next("resume it with: weir group resume %s", f.Changefeed)
@@ -479,7 +494,7 @@ func groupSentences() map[Reason]func(Facts) explanation {
 			}
 			return says("shard %s of group %s is parked after a fatal error%s%s",
 				f.Table, f.Changefeed, prefixed(": ", f.FailureCode()), prefixed(": ", f.Detail)).
-				next("fix the cause, then run: weir group resume %s", f.Changefeed)
+				next("fix the cause, then run: weir group resume %s", GroupArguments(f.Changefeed, f.Table))
 		},
 		ShardDispatcher: func(f Facts) explanation {
 			return says("shard %s of group %s can only be placed or moved",
@@ -499,3 +514,9 @@ func groupSentences() map[Reason]func(Facts) explanation {
 
 // LimitTeamShards names a team's quota in a verdict. The leader checks that limit, because the state knows no certificates.
 const LimitTeamShards = "shards for one team (a quarter of max_dispatchers)"
+
+// These name the limits of the call SetShards in a verdict. The leader checks them.
+const (
+	LimitShardsPerChange = "shards added and dropped by one request"
+	LimitShardsByWorker  = "shards of a group that a worker's certificate adds to"
+)

@@ -141,6 +141,7 @@ type orderKey struct {
 type sendRecord struct {
 	at    clock.Reading
 	round uint64 // the latest round in which the state called for the order
+	cause fsm.StopCause
 }
 
 func keyOf(o fsm.Order) orderKey {
@@ -259,7 +260,7 @@ func (g *orderQueue) trackOldest(m sendRecord) {
 func (g *orderQueue) pack(meta fsm.Meta, orders []fsm.Order, now clock.Reading) int {
 	for part := range slices.Chunk(orders, ordersPerMessage) {
 		for _, o := range part {
-			g.record(keyOf(o), sendRecord{at: now, round: g.round})
+			g.record(keyOf(o), sendRecord{at: now, round: g.round, cause: o.Cause})
 		}
 		g.batch = append(g.batch, session.Orders{Term: meta.Term, Index: meta.Index, Orders: part, More: true})
 	}
@@ -293,7 +294,7 @@ func (p *picker) pick(o fsm.Order) {
 	}
 	p.found++
 	m.round = p.out.round
-	if clock.MinElapsed(m.at, p.now) >= retransmitEvery {
+	if clock.MinElapsed(m.at, p.now) >= retransmitEvery || o.Cause != m.cause {
 		p.retransmit = append(p.retransmit, o)
 		p.out.sent[key] = m
 		return

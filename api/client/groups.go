@@ -33,7 +33,7 @@ func (c *Client) ChangeShards(ctx context.Context, req *weirv1.ChangeShardsReque
 	return weirv1.NewGroupsClient(c).ChangeShards(ctx, req)
 }
 
-// UpdateGroup changes a group's placement rules, its limit of shards per worker or its protection. The header is optional.
+// UpdateGroup changes a group's placement rules, its limits or its protection. The header is optional.
 func (c *Client) UpdateGroup(ctx context.Context, req *weirv1.UpdateGroupRequest) (*weirv1.ResponseHeader, error) {
 	resp, err := weirv1.NewGroupsClient(c).UpdateGroup(ctx, req)
 	return resp.GetHeader(), err
@@ -51,10 +51,16 @@ func (c *Client) PauseGroup(ctx context.Context, name string) (*weirv1.ResponseH
 	return resp.GetHeader(), err
 }
 
-// ResumeGroup resumes a group and all its shards or, if some are named, only those.
+// ResumeGroup ends the pause of a group, whose parked shards stay parked. If shards are named, it resumes those instead.
 func (c *Client) ResumeGroup(ctx context.Context, name string, shards ...string) (*weirv1.ResponseHeader, error) {
 	resp, err := weirv1.NewGroupsClient(c).ResumeGroup(ctx, &weirv1.ResumeGroupRequest{Name: name, Shards: shards})
 	return resp.GetHeader(), err
+}
+
+// ResumeFailedShards resumes every shard of a group that a fatal error has parked, or that is isolated. Shards that a user has parked
+// stay parked, and a paused group stays paused.
+func (c *Client) ResumeFailedShards(ctx context.Context, name string) (*weirv1.ResumeGroupResponse, error) {
+	return weirv1.NewGroupsClient(c).ResumeGroup(ctx, &weirv1.ResumeGroupRequest{Name: name, Failed: true})
 }
 
 // RemoveGroup begins the removal of a group. Its name is free when its last shard has stopped.

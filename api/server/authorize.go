@@ -39,7 +39,7 @@ func (t permissionTable) grantGroups(read, operate permission) {
 	t.grant(operate, "weir.v1.Groups", "UpdateGroup", "ChangeShards", "ResizeGroup", "Reshard", "PauseGroup", "ResumeGroup", "RemoveGroup")
 	t.grant(read.andWorkers(), "weir.v1.Groups", "GetGroup", "ListShards", "GetOwner", "WatchOwners")
 	t.grant(read.andWorkers(), "weir.v1.Groups", "GetGroupBarrier", "ListGroupBarriers", "GetWatermark")
-	t.grant(operate.andWorkers(), "weir.v1.Groups", "CreateGroup", "RequestBarrier", "CancelBarrier")
+	t.grant(operate.andWorkers(), "weir.v1.Groups", "CreateGroup", "SetShards", "RequestBarrier", "CancelBarrier")
 }
 
 func (t permissionTable) grantHistory(read permission) {

@@ -69,7 +69,7 @@ func (s *Server) ResumeGroup(ctx context.Context, req *weirv1.ResumeGroupRequest
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.ResumeGroupResponse{Header: s.verdictHeader(v), Unparked: v.Facts.Shards()}, nil
+	return &weirv1.ResumeGroupResponse{Header: s.verdictHeader(v), Unparked: v.Facts.Shards(), StillParked: v.Facts.StillParked()}, nil
 }
 
 // RemoveGroup implements weir.v1.

@@ -13,8 +13,8 @@ import (
 // mutate decides a request that changes something, and returns a rejection as an error. Most requests are complete: they are
 // converted to a command and proposed. The others become jobs, which propose once an agent has done its part.
 func (s *Server) mutate(ctx context.Context, req mutation) (fsm.Verdict, error) {
-	if len(quotaGroups(ctx, req)) > 0 {
-		return s.mutateWithinQuota(ctx, req)
+	if needsShardsTurn(ctx, req) {
+		return s.mutateInTurn(ctx, req)
 	}
 	view, err := s.host.LocalView()
 	if err != nil {

@@ -39,7 +39,7 @@ func targetsOf(req any) (targets, bool) {
 		return targets{groups: []string{r.(interface{ GetName() string }).GetName()}}, true
 	case *weirv1.ChangeShardsRequest, *weirv1.ListShardsRequest, *weirv1.GetOwnerRequest, *weirv1.WatchOwnersRequest,
 		*weirv1.RequestBarrierRequest, *weirv1.GetGroupBarrierRequest, *weirv1.ListGroupBarriersRequest, *weirv1.CancelBarrierRequest,
-		*weirv1.GetWatermarkRequest:
+		*weirv1.GetWatermarkRequest, *weirv1.SetShardsRequest:
 		return targets{groups: []string{r.(interface{ GetGroup() string }).GetGroup()}}, true
 	case *weirv1.GetNodeRequest, *weirv1.FenceNodeRequest, *weirv1.StartDrainRequest, *weirv1.ClearDrainRequest,
 		*weirv1.ConfigureNodeRequest, *weirv1.RemoveNodeRequest:

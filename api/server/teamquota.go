@@ -21,7 +21,7 @@ const teamShare = 4
 // quotaGroups returns the groups whose quota a request counts against, if any.
 func quotaGroups(ctx context.Context, req mutation) []string {
 	switch req.(type) {
-	case *weirv1.CreateGroupRequest, *weirv1.ChangeShardsRequest, *weirv1.ResizeGroupRequest, *weirv1.ReshardRequest:
+	case *weirv1.CreateGroupRequest, *weirv1.ChangeShardsRequest, *weirv1.SetShardsRequest, *weirv1.ResizeGroupRequest, *weirv1.ReshardRequest:
 		caller, _ := ctx.Value(callerKey{}).(identity.Identity)
 		return caller.Groups.All()
 	default:
@@ -29,15 +29,29 @@ func quotaGroups(ctx context.Context, req mutation) []string {
 	}
 }
 
-// mutateWithinQuota decides one request at a time, because concurrent ones would all count on the same room. All teams share the
-// turn, since their groups can overlap.
-func (s *Server) mutateWithinQuota(ctx context.Context, req mutation) (fsm.Verdict, error) {
+// awaitShardsTurn lets one request at a time change shards. Concurrent ones would all count on the same room in a quota, or make the
+// difference that SetShards has computed out of date. All teams share the turn, since their groups can overlap.
+func (s *Server) awaitShardsTurn(ctx context.Context) (end func(), err error) {
 	select {
 	case s.addingShards <- struct{}{}:
-		defer func() { <-s.addingShards }()
+		return func() { <-s.addingShards }, nil
 	case <-ctx.Done():
-		return fsm.Verdict{}, ctx.Err()
+		return nil, ctx.Err()
 	}
+}
+
+// needsShardsTurn reports whether a request counts against a quota, or removes shards.
+func needsShardsTurn(ctx context.Context, req mutation) bool {
+	change, _ := req.(*weirv1.ChangeShardsRequest)
+	return len(quotaGroups(ctx, req)) > 0 || len(change.GetRemove()) > 0
+}
+
+func (s *Server) mutateInTurn(ctx context.Context, req mutation) (fsm.Verdict, error) {
+	endTurn, err := s.awaitShardsTurn(ctx)
+	if err != nil {
+		return fsm.Verdict{}, err
+	}
+	defer endTurn()
 	view, err := s.replica.Read(ctx)
 	if err != nil {
 		return fsm.Verdict{}, err

@@ -43,6 +43,12 @@ func (s *Server) confineWorker(caller identity.Identity, req any) error {
 		return s.checkOwnWorker(caller, r.GetNode(), r.GetIncarnation())
 	case *weirv1.ReportExitRequest:
 		return s.checkOwnWorker(caller, r.GetNode(), r.GetIncarnation())
+	case *weirv1.SetShardsRequest:
+		if r.GetAllowDrop() { // routers and outdated deployments have this certificate too, and a drop also ends a shard's parking
+			return denied("certificate %s may add shards, but not drop them", caller).
+				Next("use a certificate from: weir tls issue operator NAME --group %s", caller.Name)
+		}
+		return checkOwnGroup(caller, r.GetGroup())
 	case interface{ GetGroup() string }:
 		return checkOwnGroup(caller, r.GetGroup())
 	case interface{ GetName() string }:

@@ -125,8 +125,22 @@ type Group struct {
 	// As in GetWatermarkResponse. The holder is set only once a shard has reported a number. Not set in watches.
 	Watermark       int64            `protobuf:"varint,22,opt,name=watermark,proto3" json:"watermark,omitempty"`
 	WatermarkHolder *WatermarkHolder `protobuf:"bytes,23,opt,name=watermark_holder,json=watermarkHolder,proto3" json:"watermark_holder,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The number of shards that may fail before the group requires action. If it is not set, a group of named shards tolerates a tenth
+	// of its shards, rounded down, and a group with a count none. A group in which all shards fail always requires action.
+	MaxFailingShards *uint32 `protobuf:"varint,24,opt,name=max_failing_shards,json=maxFailingShards,proto3,oneof" json:"max_failing_shards,omitempty"`
+	// Log index of the last change of its status.
+	StatusAt uint64 `protobuf:"varint,25,opt,name=status_at,json=statusAt,proto3" json:"status_at,omitempty"`
+	// Number of the parked shards that a user has parked. They raise no concern. Not set in watches.
+	ParkedOnRequest uint32 `protobuf:"varint,26,opt,name=parked_on_request,json=parkedOnRequest,proto3" json:"parked_on_request,omitempty"`
+	// Number of shards that have a problem of their own, and how many of those the group tolerates at present. Not set in watches.
+	Failing          uint32 `protobuf:"varint,27,opt,name=failing,proto3" json:"failing,omitempty"`
+	ToleratedFailing uint32 `protobuf:"varint,28,opt,name=tolerated_failing,json=toleratedFailing,proto3" json:"tolerated_failing,omitempty"`
+	// Up to ten of those shards: the ones whose problems began last, newest first. Not set in watches.
+	FailingShards []*FailingShard `protobuf:"bytes,29,rep,name=failing_shards,json=failingShards,proto3" json:"failing_shards,omitempty"`
+	// Up to ten shards with the highest lags, highest first. Not set in watches.
+	HighestLags   []*GroupLag `protobuf:"bytes,30,rep,name=highest_lags,json=highestLags,proto3" json:"highest_lags,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Group) Reset() {
@@ -320,7 +334,110 @@ func (x *Group) GetWatermarkHolder() *WatermarkHolder {
 	return nil
 }
 
-// GroupLag is the highest lag that a group's workers report.
+func (x *Group) GetMaxFailingShards() uint32 {
+	if x != nil && x.MaxFailingShards != nil {
+		return *x.MaxFailingShards
+	}
+	return 0
+}
+
+func (x *Group) GetStatusAt() uint64 {
+	if x != nil {
+		return x.StatusAt
+	}
+	return 0
+}
+
+func (x *Group) GetParkedOnRequest() uint32 {
+	if x != nil {
+		return x.ParkedOnRequest
+	}
+	return 0
+}
+
+func (x *Group) GetFailing() uint32 {
+	if x != nil {
+		return x.Failing
+	}
+	return 0
+}
+
+func (x *Group) GetToleratedFailing() uint32 {
+	if x != nil {
+		return x.ToleratedFailing
+	}
+	return 0
+}
+
+func (x *Group) GetFailingShards() []*FailingShard {
+	if x != nil {
+		return x.FailingShards
+	}
+	return nil
+}
+
+func (x *Group) GetHighestLags() []*GroupLag {
+	if x != nil {
+		return x.HighestLags
+	}
+	return nil
+}
+
+// FailingShard is a shard that has a problem of its own.
+type FailingShard struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Shard string                 `protobuf:"bytes,1,opt,name=shard,proto3" json:"shard,omitempty"`
+	// SHARD_FAILING, SHARD_RESTARTING, SHARD_STALLED, SHARD_ISOLATED, or SHARD_PARKED after a fatal error.
+	Reason        string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FailingShard) Reset() {
+	*x = FailingShard{}
+	mi := &file_weir_v1_groups_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FailingShard) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FailingShard) ProtoMessage() {}
+
+func (x *FailingShard) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_groups_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FailingShard.ProtoReflect.Descriptor instead.
+func (*FailingShard) Descriptor() ([]byte, []int) {
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *FailingShard) GetShard() string {
+	if x != nil {
+		return x.Shard
+	}
+	return ""
+}
+
+func (x *FailingShard) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+// GroupLag is the lag that a worker reports for one shard.
 type GroupLag struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	LagMs uint64                 `protobuf:"varint,1,opt,name=lag_ms,json=lagMs,proto3" json:"lag_ms,omitempty"`
@@ -333,7 +450,7 @@ type GroupLag struct {
 
 func (x *GroupLag) Reset() {
 	*x = GroupLag{}
-	mi := &file_weir_v1_groups_proto_msgTypes[1]
+	mi := &file_weir_v1_groups_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -345,7 +462,7 @@ func (x *GroupLag) String() string {
 func (*GroupLag) ProtoMessage() {}
 
 func (x *GroupLag) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[1]
+	mi := &file_weir_v1_groups_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -358,7 +475,7 @@ func (x *GroupLag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupLag.ProtoReflect.Descriptor instead.
 func (*GroupLag) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{1}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *GroupLag) GetLagMs() uint64 {
@@ -398,7 +515,7 @@ type AutoResize struct {
 
 func (x *AutoResize) Reset() {
 	*x = AutoResize{}
-	mi := &file_weir_v1_groups_proto_msgTypes[2]
+	mi := &file_weir_v1_groups_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -410,7 +527,7 @@ func (x *AutoResize) String() string {
 func (*AutoResize) ProtoMessage() {}
 
 func (x *AutoResize) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[2]
+	mi := &file_weir_v1_groups_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -423,7 +540,7 @@ func (x *AutoResize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AutoResize.ProtoReflect.Descriptor instead.
 func (*AutoResize) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{2}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *AutoResize) GetMinCount() uint32 {
@@ -478,7 +595,7 @@ type Owner struct {
 
 func (x *Owner) Reset() {
 	*x = Owner{}
-	mi := &file_weir_v1_groups_proto_msgTypes[3]
+	mi := &file_weir_v1_groups_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -490,7 +607,7 @@ func (x *Owner) String() string {
 func (*Owner) ProtoMessage() {}
 
 func (x *Owner) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[3]
+	mi := &file_weir_v1_groups_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -503,7 +620,7 @@ func (x *Owner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Owner.ProtoReflect.Descriptor instead.
 func (*Owner) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{3}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Owner) GetShard() string {
@@ -577,7 +694,7 @@ type Vacancy struct {
 
 func (x *Vacancy) Reset() {
 	*x = Vacancy{}
-	mi := &file_weir_v1_groups_proto_msgTypes[4]
+	mi := &file_weir_v1_groups_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -589,7 +706,7 @@ func (x *Vacancy) String() string {
 func (*Vacancy) ProtoMessage() {}
 
 func (x *Vacancy) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[4]
+	mi := &file_weir_v1_groups_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -602,7 +719,7 @@ func (x *Vacancy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Vacancy.ProtoReflect.Descriptor instead.
 func (*Vacancy) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{4}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Vacancy) GetReason() string {
@@ -637,7 +754,7 @@ type Shard struct {
 	Token uint64 `protobuf:"varint,5,opt,name=token,proto3" json:"token,omitempty"`
 	// Number of its placements that have failed since the last healthy one.
 	Failures uint32 `protobuf:"varint,6,opt,name=failures,proto3" json:"failures,omitempty"`
-	// A fatal error or a request has stopped the shard until ResumeGroup.
+	// A fatal error or a request has stopped the shard until ResumeGroup names it. After a request, reason is PARKED_ON_REQUEST.
 	Parked bool `protobuf:"varint,7,opt,name=parked,proto3" json:"parked,omitempty"`
 	// Stable reason code and description of that error, of the last failure, or else of a stall that its worker reports. Only a
 	// caller who may administer the group gets the worker's own words, and only from the leader.
@@ -663,14 +780,16 @@ type Shard struct {
 	Predecessors string `protobuf:"bytes,18,opt,name=predecessors,proto3" json:"predecessors,omitempty"`
 	Cursors      string `protobuf:"bytes,19,opt,name=cursors,proto3" json:"cursors,omitempty"`
 	// How long the shard's work has waited, if its worker reports that. Only the leader knows it.
-	LagMs         *uint64 `protobuf:"varint,20,opt,name=lag_ms,json=lagMs,proto3,oneof" json:"lag_ms,omitempty"`
+	LagMs *uint64 `protobuf:"varint,20,opt,name=lag_ms,json=lagMs,proto3,oneof" json:"lag_ms,omitempty"`
+	// Log index at which the shard was parked; 0 if it is not.
+	ParkedAt      uint64 `protobuf:"varint,21,opt,name=parked_at,json=parkedAt,proto3" json:"parked_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Shard) Reset() {
 	*x = Shard{}
-	mi := &file_weir_v1_groups_proto_msgTypes[5]
+	mi := &file_weir_v1_groups_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -682,7 +801,7 @@ func (x *Shard) String() string {
 func (*Shard) ProtoMessage() {}
 
 func (x *Shard) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[5]
+	mi := &file_weir_v1_groups_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -695,7 +814,7 @@ func (x *Shard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shard.ProtoReflect.Descriptor instead.
 func (*Shard) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{5}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Shard) GetName() string {
@@ -838,6 +957,13 @@ func (x *Shard) GetLagMs() uint64 {
 	return 0
 }
 
+func (x *Shard) GetParkedAt() uint64 {
+	if x != nil {
+		return x.ParkedAt
+	}
+	return 0
+}
+
 // CreateGroupRequest describes a new group.
 type CreateGroupRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -852,14 +978,16 @@ type CreateGroupRequest struct {
 	// The most shards that one worker may have; 0 for no limit.
 	MaxShardsPerWorker uint32 `protobuf:"varint,6,opt,name=max_shards_per_worker,json=maxShardsPerWorker,proto3" json:"max_shards_per_worker,omitempty"`
 	// Protect the group from removal.
-	Protected     bool `protobuf:"varint,7,opt,name=protected,proto3" json:"protected,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Protected bool `protobuf:"varint,7,opt,name=protected,proto3" json:"protected,omitempty"`
+	// As in Group.
+	MaxFailingShards *uint32 `protobuf:"varint,8,opt,name=max_failing_shards,json=maxFailingShards,proto3,oneof" json:"max_failing_shards,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *CreateGroupRequest) Reset() {
 	*x = CreateGroupRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[6]
+	mi := &file_weir_v1_groups_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -871,7 +999,7 @@ func (x *CreateGroupRequest) String() string {
 func (*CreateGroupRequest) ProtoMessage() {}
 
 func (x *CreateGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[6]
+	mi := &file_weir_v1_groups_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -884,7 +1012,7 @@ func (x *CreateGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateGroupRequest.ProtoReflect.Descriptor instead.
 func (*CreateGroupRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{6}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *CreateGroupRequest) GetHeader() *RequestHeader {
@@ -936,6 +1064,13 @@ func (x *CreateGroupRequest) GetProtected() bool {
 	return false
 }
 
+func (x *CreateGroupRequest) GetMaxFailingShards() uint32 {
+	if x != nil && x.MaxFailingShards != nil {
+		return *x.MaxFailingShards
+	}
+	return 0
+}
+
 // CreateGroupResponse holds the new group's id.
 type CreateGroupResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -947,7 +1082,7 @@ type CreateGroupResponse struct {
 
 func (x *CreateGroupResponse) Reset() {
 	*x = CreateGroupResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[7]
+	mi := &file_weir_v1_groups_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -959,7 +1094,7 @@ func (x *CreateGroupResponse) String() string {
 func (*CreateGroupResponse) ProtoMessage() {}
 
 func (x *CreateGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[7]
+	mi := &file_weir_v1_groups_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -972,7 +1107,7 @@ func (x *CreateGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateGroupResponse.ProtoReflect.Descriptor instead.
 func (*CreateGroupResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{7}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *CreateGroupResponse) GetHeader() *ResponseHeader {
@@ -1002,7 +1137,7 @@ type GetGroupRequest struct {
 
 func (x *GetGroupRequest) Reset() {
 	*x = GetGroupRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[8]
+	mi := &file_weir_v1_groups_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1014,7 +1149,7 @@ func (x *GetGroupRequest) String() string {
 func (*GetGroupRequest) ProtoMessage() {}
 
 func (x *GetGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[8]
+	mi := &file_weir_v1_groups_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1027,7 +1162,7 @@ func (x *GetGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGroupRequest.ProtoReflect.Descriptor instead.
 func (*GetGroupRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{8}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *GetGroupRequest) GetRead() *ReadOptions {
@@ -1062,7 +1197,7 @@ type GetGroupResponse struct {
 
 func (x *GetGroupResponse) Reset() {
 	*x = GetGroupResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[9]
+	mi := &file_weir_v1_groups_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1074,7 +1209,7 @@ func (x *GetGroupResponse) String() string {
 func (*GetGroupResponse) ProtoMessage() {}
 
 func (x *GetGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[9]
+	mi := &file_weir_v1_groups_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1087,7 +1222,7 @@ func (x *GetGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGroupResponse.ProtoReflect.Descriptor instead.
 func (*GetGroupResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{9}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *GetGroupResponse) GetHeader() *ResponseHeader {
@@ -1118,7 +1253,7 @@ type ListGroupsRequest struct {
 
 func (x *ListGroupsRequest) Reset() {
 	*x = ListGroupsRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[10]
+	mi := &file_weir_v1_groups_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1130,7 +1265,7 @@ func (x *ListGroupsRequest) String() string {
 func (*ListGroupsRequest) ProtoMessage() {}
 
 func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[10]
+	mi := &file_weir_v1_groups_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1143,7 +1278,7 @@ func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsRequest.ProtoReflect.Descriptor instead.
 func (*ListGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{10}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ListGroupsRequest) GetRead() *ReadOptions {
@@ -1180,7 +1315,7 @@ type ListGroupsResponse struct {
 
 func (x *ListGroupsResponse) Reset() {
 	*x = ListGroupsResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[11]
+	mi := &file_weir_v1_groups_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1192,7 +1327,7 @@ func (x *ListGroupsResponse) String() string {
 func (*ListGroupsResponse) ProtoMessage() {}
 
 func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[11]
+	mi := &file_weir_v1_groups_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1205,7 +1340,7 @@ func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsResponse.ProtoReflect.Descriptor instead.
 func (*ListGroupsResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{11}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListGroupsResponse) GetHeader() *ResponseHeader {
@@ -1236,20 +1371,22 @@ type UpdateGroupRequest struct {
 	Name   string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	// The new rules. A rule that is not set is removed.
 	Placement *PlacementRules `protobuf:"bytes,3,opt,name=placement,proto3" json:"placement,omitempty"`
-	// The fields to change: "require", "spread_by", "max_shards_per_worker", "protected". The others keep their values. Empty means
-	// all fields of placement, and those of the other two that are set.
+	// The fields to change: "require", "spread_by", "max_shards_per_worker", "protected", "max_failing_shards". The others keep their
+	// values. Empty means all fields of placement, and those of the other three that are set.
 	UpdateFields []string `protobuf:"bytes,4,rep,name=update_fields,json=updateFields,proto3" json:"update_fields,omitempty"`
 	// As in CreateGroupRequest. Shards above a lowered limit move if other workers have room, and otherwise keep running.
 	MaxShardsPerWorker uint32 `protobuf:"varint,5,opt,name=max_shards_per_worker,json=maxShardsPerWorker,proto3" json:"max_shards_per_worker,omitempty"`
 	// As in CreateGroupRequest.
-	Protected     bool `protobuf:"varint,6,opt,name=protected,proto3" json:"protected,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Protected bool `protobuf:"varint,6,opt,name=protected,proto3" json:"protected,omitempty"`
+	// As in Group. To restore the default, name the field in update_fields and leave it unset.
+	MaxFailingShards *uint32 `protobuf:"varint,7,opt,name=max_failing_shards,json=maxFailingShards,proto3,oneof" json:"max_failing_shards,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *UpdateGroupRequest) Reset() {
 	*x = UpdateGroupRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[12]
+	mi := &file_weir_v1_groups_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1261,7 +1398,7 @@ func (x *UpdateGroupRequest) String() string {
 func (*UpdateGroupRequest) ProtoMessage() {}
 
 func (x *UpdateGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[12]
+	mi := &file_weir_v1_groups_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1274,7 +1411,7 @@ func (x *UpdateGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateGroupRequest.ProtoReflect.Descriptor instead.
 func (*UpdateGroupRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{12}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *UpdateGroupRequest) GetHeader() *RequestHeader {
@@ -1319,6 +1456,13 @@ func (x *UpdateGroupRequest) GetProtected() bool {
 	return false
 }
 
+func (x *UpdateGroupRequest) GetMaxFailingShards() uint32 {
+	if x != nil && x.MaxFailingShards != nil {
+		return *x.MaxFailingShards
+	}
+	return 0
+}
+
 // UpdateGroupResponse confirms the change.
 type UpdateGroupResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1329,7 +1473,7 @@ type UpdateGroupResponse struct {
 
 func (x *UpdateGroupResponse) Reset() {
 	*x = UpdateGroupResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[13]
+	mi := &file_weir_v1_groups_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1341,7 +1485,7 @@ func (x *UpdateGroupResponse) String() string {
 func (*UpdateGroupResponse) ProtoMessage() {}
 
 func (x *UpdateGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[13]
+	mi := &file_weir_v1_groups_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1354,7 +1498,7 @@ func (x *UpdateGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateGroupResponse.ProtoReflect.Descriptor instead.
 func (*UpdateGroupResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{13}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *UpdateGroupResponse) GetHeader() *ResponseHeader {
@@ -1373,15 +1517,17 @@ type ChangeShardsRequest struct {
 	Add []string `protobuf:"bytes,3,rep,name=add,proto3" json:"add,omitempty"`
 	// Shards to stop and remove. Each must exist.
 	Remove []string `protobuf:"bytes,4,rep,name=remove,proto3" json:"remove,omitempty"`
-	// Shards to stop until ResumeGroup. Each must exist, and the other lists must be empty.
-	Park          []string `protobuf:"bytes,5,rep,name=park,proto3" json:"park,omitempty"`
+	// Shards to stop until ResumeGroup names them. Each must exist, and the other lists must be empty.
+	Park []string `protobuf:"bytes,5,rep,name=park,proto3" json:"park,omitempty"`
+	// As in ResumeGroupRequest. The request is rejected if a shard to remove or to park has been created or parked after this index.
+	SeenIndex     uint64 `protobuf:"varint,6,opt,name=seen_index,json=seenIndex,proto3" json:"seen_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ChangeShardsRequest) Reset() {
 	*x = ChangeShardsRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[14]
+	mi := &file_weir_v1_groups_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1393,7 +1539,7 @@ func (x *ChangeShardsRequest) String() string {
 func (*ChangeShardsRequest) ProtoMessage() {}
 
 func (x *ChangeShardsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[14]
+	mi := &file_weir_v1_groups_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1406,7 +1552,7 @@ func (x *ChangeShardsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeShardsRequest.ProtoReflect.Descriptor instead.
 func (*ChangeShardsRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{14}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ChangeShardsRequest) GetHeader() *RequestHeader {
@@ -1444,6 +1590,13 @@ func (x *ChangeShardsRequest) GetPark() []string {
 	return nil
 }
 
+func (x *ChangeShardsRequest) GetSeenIndex() uint64 {
+	if x != nil {
+		return x.SeenIndex
+	}
+	return 0
+}
+
 // ChangeShardsResponse confirms the change.
 type ChangeShardsResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -1456,7 +1609,7 @@ type ChangeShardsResponse struct {
 
 func (x *ChangeShardsResponse) Reset() {
 	*x = ChangeShardsResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[15]
+	mi := &file_weir_v1_groups_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1468,7 +1621,7 @@ func (x *ChangeShardsResponse) String() string {
 func (*ChangeShardsResponse) ProtoMessage() {}
 
 func (x *ChangeShardsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[15]
+	mi := &file_weir_v1_groups_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1481,7 +1634,7 @@ func (x *ChangeShardsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeShardsResponse.ProtoReflect.Descriptor instead.
 func (*ChangeShardsResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{15}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ChangeShardsResponse) GetHeader() *ResponseHeader {
@@ -1494,6 +1647,175 @@ func (x *ChangeShardsResponse) GetHeader() *ResponseHeader {
 func (x *ChangeShardsResponse) GetAdded() uint64 {
 	if x != nil {
 		return x.Added
+	}
+	return 0
+}
+
+// SetShardsRequest lists all shards that a group of named shards should have.
+type SetShardsRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Header *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Group  string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
+	// Up to 100,000 names, as in ChangeShardsRequest.add. A repeated name counts once. If more than 10,000 shards would be added and
+	// dropped, the request is rejected with LIMIT_REACHED, and nothing changes.
+	Shards []string `protobuf:"bytes,3,rep,name=shards,proto3" json:"shards,omitempty"`
+	// Stop and remove the shards that are not listed. Without this, no shard is removed.
+	AllowDrop bool `protobuf:"varint,4,opt,name=allow_drop,json=allowDrop,proto3" json:"allow_drop,omitempty"`
+	// Return the difference, or the rejection, and change nothing.
+	DryRun bool `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// ResponseHeader.index of a response that the caller received before it read its list. A shard that was created after this index
+	// is not dropped, because the list may be too old to have it. 0 protects no shard.
+	SeenIndex     uint64 `protobuf:"varint,6,opt,name=seen_index,json=seenIndex,proto3" json:"seen_index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetShardsRequest) Reset() {
+	*x = SetShardsRequest{}
+	mi := &file_weir_v1_groups_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetShardsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetShardsRequest) ProtoMessage() {}
+
+func (x *SetShardsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_groups_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetShardsRequest.ProtoReflect.Descriptor instead.
+func (*SetShardsRequest) Descriptor() ([]byte, []int) {
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *SetShardsRequest) GetHeader() *RequestHeader {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *SetShardsRequest) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *SetShardsRequest) GetShards() []string {
+	if x != nil {
+		return x.Shards
+	}
+	return nil
+}
+
+func (x *SetShardsRequest) GetAllowDrop() bool {
+	if x != nil {
+		return x.AllowDrop
+	}
+	return false
+}
+
+func (x *SetShardsRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+func (x *SetShardsRequest) GetSeenIndex() uint64 {
+	if x != nil {
+		return x.SeenIndex
+	}
+	return 0
+}
+
+// SetShardsResponse holds the difference. The cluster keeps no names for retries, so all lists are empty if header.replayed is set.
+type SetShardsResponse struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Header  *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Added   []string               `protobuf:"bytes,2,rep,name=added,proto3" json:"added,omitempty"`
+	Dropped []string               `protobuf:"bytes,3,rep,name=dropped,proto3" json:"dropped,omitempty"`
+	// The first 10,000 shards that are not listed and were not dropped, and the number of all of them.
+	KeptUnlisted      []string `protobuf:"bytes,4,rep,name=kept_unlisted,json=keptUnlisted,proto3" json:"kept_unlisted,omitempty"`
+	KeptUnlistedCount uint64   `protobuf:"varint,5,opt,name=kept_unlisted_count,json=keptUnlistedCount,proto3" json:"kept_unlisted_count,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
+}
+
+func (x *SetShardsResponse) Reset() {
+	*x = SetShardsResponse{}
+	mi := &file_weir_v1_groups_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetShardsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetShardsResponse) ProtoMessage() {}
+
+func (x *SetShardsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_groups_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetShardsResponse.ProtoReflect.Descriptor instead.
+func (*SetShardsResponse) Descriptor() ([]byte, []int) {
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *SetShardsResponse) GetHeader() *ResponseHeader {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *SetShardsResponse) GetAdded() []string {
+	if x != nil {
+		return x.Added
+	}
+	return nil
+}
+
+func (x *SetShardsResponse) GetDropped() []string {
+	if x != nil {
+		return x.Dropped
+	}
+	return nil
+}
+
+func (x *SetShardsResponse) GetKeptUnlisted() []string {
+	if x != nil {
+		return x.KeptUnlisted
+	}
+	return nil
+}
+
+func (x *SetShardsResponse) GetKeptUnlistedCount() uint64 {
+	if x != nil {
+		return x.KeptUnlistedCount
 	}
 	return 0
 }
@@ -1513,7 +1835,7 @@ type ResizeGroupRequest struct {
 
 func (x *ResizeGroupRequest) Reset() {
 	*x = ResizeGroupRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[16]
+	mi := &file_weir_v1_groups_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1525,7 +1847,7 @@ func (x *ResizeGroupRequest) String() string {
 func (*ResizeGroupRequest) ProtoMessage() {}
 
 func (x *ResizeGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[16]
+	mi := &file_weir_v1_groups_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1538,7 +1860,7 @@ func (x *ResizeGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeGroupRequest.ProtoReflect.Descriptor instead.
 func (*ResizeGroupRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{16}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ResizeGroupRequest) GetHeader() *RequestHeader {
@@ -1579,7 +1901,7 @@ type ResizeGroupResponse struct {
 
 func (x *ResizeGroupResponse) Reset() {
 	*x = ResizeGroupResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[17]
+	mi := &file_weir_v1_groups_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1591,7 +1913,7 @@ func (x *ResizeGroupResponse) String() string {
 func (*ResizeGroupResponse) ProtoMessage() {}
 
 func (x *ResizeGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[17]
+	mi := &file_weir_v1_groups_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1604,7 +1926,7 @@ func (x *ResizeGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeGroupResponse.ProtoReflect.Descriptor instead.
 func (*ResizeGroupResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{17}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ResizeGroupResponse) GetHeader() *ResponseHeader {
@@ -1627,7 +1949,7 @@ type ReshardRequest struct {
 
 func (x *ReshardRequest) Reset() {
 	*x = ReshardRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[18]
+	mi := &file_weir_v1_groups_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1639,7 +1961,7 @@ func (x *ReshardRequest) String() string {
 func (*ReshardRequest) ProtoMessage() {}
 
 func (x *ReshardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[18]
+	mi := &file_weir_v1_groups_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1652,7 +1974,7 @@ func (x *ReshardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReshardRequest.ProtoReflect.Descriptor instead.
 func (*ReshardRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{18}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ReshardRequest) GetHeader() *RequestHeader {
@@ -1687,7 +2009,7 @@ type ReshardResponse struct {
 
 func (x *ReshardResponse) Reset() {
 	*x = ReshardResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[19]
+	mi := &file_weir_v1_groups_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1699,7 +2021,7 @@ func (x *ReshardResponse) String() string {
 func (*ReshardResponse) ProtoMessage() {}
 
 func (x *ReshardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[19]
+	mi := &file_weir_v1_groups_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1712,7 +2034,7 @@ func (x *ReshardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReshardResponse.ProtoReflect.Descriptor instead.
 func (*ReshardResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{19}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ReshardResponse) GetHeader() *ResponseHeader {
@@ -1731,16 +2053,18 @@ func (x *ReshardResponse) GetOperator() uint64 {
 
 // PauseGroupRequest names a group.
 type PauseGroupRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Header        *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
-	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Header *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Name   string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	// As in ResumeGroupRequest. The request is rejected if the group's status has changed after this index.
+	SeenIndex     uint64 `protobuf:"varint,3,opt,name=seen_index,json=seenIndex,proto3" json:"seen_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PauseGroupRequest) Reset() {
 	*x = PauseGroupRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[20]
+	mi := &file_weir_v1_groups_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1752,7 +2076,7 @@ func (x *PauseGroupRequest) String() string {
 func (*PauseGroupRequest) ProtoMessage() {}
 
 func (x *PauseGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[20]
+	mi := &file_weir_v1_groups_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1765,7 +2089,7 @@ func (x *PauseGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseGroupRequest.ProtoReflect.Descriptor instead.
 func (*PauseGroupRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{20}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *PauseGroupRequest) GetHeader() *RequestHeader {
@@ -1782,6 +2106,13 @@ func (x *PauseGroupRequest) GetName() string {
 	return ""
 }
 
+func (x *PauseGroupRequest) GetSeenIndex() uint64 {
+	if x != nil {
+		return x.SeenIndex
+	}
+	return 0
+}
+
 // PauseGroupResponse confirms that the shards are being stopped.
 type PauseGroupResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1792,7 +2123,7 @@ type PauseGroupResponse struct {
 
 func (x *PauseGroupResponse) Reset() {
 	*x = PauseGroupResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[21]
+	mi := &file_weir_v1_groups_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1804,7 +2135,7 @@ func (x *PauseGroupResponse) String() string {
 func (*PauseGroupResponse) ProtoMessage() {}
 
 func (x *PauseGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[21]
+	mi := &file_weir_v1_groups_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1817,7 +2148,7 @@ func (x *PauseGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseGroupResponse.ProtoReflect.Descriptor instead.
 func (*PauseGroupResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{21}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *PauseGroupResponse) GetHeader() *ResponseHeader {
@@ -1827,21 +2158,28 @@ func (x *PauseGroupResponse) GetHeader() *ResponseHeader {
 	return nil
 }
 
-// ResumeGroupRequest names a group, and optionally some of its shards.
+// ResumeGroupRequest names a group, and optionally some of its shards. Without shards and failed, it ends a pause, and forgets the
+// failures and crashes of the shards that are not parked. Parked shards stay parked. If the group is not paused and a fatal error has
+// parked a shard, such a request is rejected with SHARD_PARKED.
 type ResumeGroupRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Header *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	Name   string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// Resume only these shards, of a group that is not paused. Empty resumes the group and all its shards. A resumed shard is no
-	// longer parked or isolated, and its failures are forgotten.
-	Shards        []string `protobuf:"bytes,3,rep,name=shards,proto3" json:"shards,omitempty"`
+	// Resume these shards. They are no longer parked or isolated, and their failures are forgotten. A paused group stays paused.
+	Shards []string `protobuf:"bytes,3,rep,name=shards,proto3" json:"shards,omitempty"`
+	// Resume all shards except those that a user has parked. A paused group stays paused.
+	Failed bool `protobuf:"varint,4,opt,name=failed,proto3" json:"failed,omitempty"`
+	// The log index of the state that the caller has seen: a ResponseHeader.index, or else Group.status_at or Shard.parked_at. The
+	// request is rejected with GROUP_CHANGED if it would resume a shard that was parked later or, without shards and failed, if the
+	// group's status has changed later. 0 checks nothing, and neither does a cluster below feature level 8.
+	SeenIndex     uint64 `protobuf:"varint,5,opt,name=seen_index,json=seenIndex,proto3" json:"seen_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ResumeGroupRequest) Reset() {
 	*x = ResumeGroupRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[22]
+	mi := &file_weir_v1_groups_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1853,7 +2191,7 @@ func (x *ResumeGroupRequest) String() string {
 func (*ResumeGroupRequest) ProtoMessage() {}
 
 func (x *ResumeGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[22]
+	mi := &file_weir_v1_groups_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1866,7 +2204,7 @@ func (x *ResumeGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeGroupRequest.ProtoReflect.Descriptor instead.
 func (*ResumeGroupRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{22}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ResumeGroupRequest) GetHeader() *RequestHeader {
@@ -1890,19 +2228,35 @@ func (x *ResumeGroupRequest) GetShards() []string {
 	return nil
 }
 
+func (x *ResumeGroupRequest) GetFailed() bool {
+	if x != nil {
+		return x.Failed
+	}
+	return false
+}
+
+func (x *ResumeGroupRequest) GetSeenIndex() uint64 {
+	if x != nil {
+		return x.SeenIndex
+	}
+	return 0
+}
+
 // ResumeGroupResponse confirms the change.
 type ResumeGroupResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Header *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	// Number of shards that were parked.
-	Unparked      uint64 `protobuf:"varint,2,opt,name=unparked,proto3" json:"unparked,omitempty"`
+	Unparked uint64 `protobuf:"varint,2,opt,name=unparked,proto3" json:"unparked,omitempty"`
+	// Number of shards that stay parked. It is not counted for a request that names shards.
+	StillParked   uint64 `protobuf:"varint,3,opt,name=still_parked,json=stillParked,proto3" json:"still_parked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ResumeGroupResponse) Reset() {
 	*x = ResumeGroupResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[23]
+	mi := &file_weir_v1_groups_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1914,7 +2268,7 @@ func (x *ResumeGroupResponse) String() string {
 func (*ResumeGroupResponse) ProtoMessage() {}
 
 func (x *ResumeGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[23]
+	mi := &file_weir_v1_groups_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1927,7 +2281,7 @@ func (x *ResumeGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeGroupResponse.ProtoReflect.Descriptor instead.
 func (*ResumeGroupResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{23}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ResumeGroupResponse) GetHeader() *ResponseHeader {
@@ -1944,6 +2298,13 @@ func (x *ResumeGroupResponse) GetUnparked() uint64 {
 	return 0
 }
 
+func (x *ResumeGroupResponse) GetStillParked() uint64 {
+	if x != nil {
+		return x.StillParked
+	}
+	return 0
+}
+
 // RemoveGroupRequest names a group.
 type RemoveGroupRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1955,7 +2316,7 @@ type RemoveGroupRequest struct {
 
 func (x *RemoveGroupRequest) Reset() {
 	*x = RemoveGroupRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[24]
+	mi := &file_weir_v1_groups_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1967,7 +2328,7 @@ func (x *RemoveGroupRequest) String() string {
 func (*RemoveGroupRequest) ProtoMessage() {}
 
 func (x *RemoveGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[24]
+	mi := &file_weir_v1_groups_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1980,7 +2341,7 @@ func (x *RemoveGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveGroupRequest.ProtoReflect.Descriptor instead.
 func (*RemoveGroupRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{24}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RemoveGroupRequest) GetHeader() *RequestHeader {
@@ -2007,7 +2368,7 @@ type RemoveGroupResponse struct {
 
 func (x *RemoveGroupResponse) Reset() {
 	*x = RemoveGroupResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[25]
+	mi := &file_weir_v1_groups_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2019,7 +2380,7 @@ func (x *RemoveGroupResponse) String() string {
 func (*RemoveGroupResponse) ProtoMessage() {}
 
 func (x *RemoveGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[25]
+	mi := &file_weir_v1_groups_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2032,7 +2393,7 @@ func (x *RemoveGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveGroupResponse.ProtoReflect.Descriptor instead.
 func (*RemoveGroupResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{25}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RemoveGroupResponse) GetHeader() *ResponseHeader {
@@ -2061,7 +2422,7 @@ type ListShardsRequest struct {
 
 func (x *ListShardsRequest) Reset() {
 	*x = ListShardsRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[26]
+	mi := &file_weir_v1_groups_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2073,7 +2434,7 @@ func (x *ListShardsRequest) String() string {
 func (*ListShardsRequest) ProtoMessage() {}
 
 func (x *ListShardsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[26]
+	mi := &file_weir_v1_groups_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2086,7 +2447,7 @@ func (x *ListShardsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListShardsRequest.ProtoReflect.Descriptor instead.
 func (*ListShardsRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{26}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ListShardsRequest) GetRead() *ReadOptions {
@@ -2144,7 +2505,7 @@ type ListShardsResponse struct {
 
 func (x *ListShardsResponse) Reset() {
 	*x = ListShardsResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[27]
+	mi := &file_weir_v1_groups_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2156,7 +2517,7 @@ func (x *ListShardsResponse) String() string {
 func (*ListShardsResponse) ProtoMessage() {}
 
 func (x *ListShardsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[27]
+	mi := &file_weir_v1_groups_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2169,7 +2530,7 @@ func (x *ListShardsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListShardsResponse.ProtoReflect.Descriptor instead.
 func (*ListShardsResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{27}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ListShardsResponse) GetHeader() *ResponseHeader {
@@ -2209,7 +2570,7 @@ type GetOwnerRequest struct {
 
 func (x *GetOwnerRequest) Reset() {
 	*x = GetOwnerRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[28]
+	mi := &file_weir_v1_groups_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2221,7 +2582,7 @@ func (x *GetOwnerRequest) String() string {
 func (*GetOwnerRequest) ProtoMessage() {}
 
 func (x *GetOwnerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[28]
+	mi := &file_weir_v1_groups_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2234,7 +2595,7 @@ func (x *GetOwnerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOwnerRequest.ProtoReflect.Descriptor instead.
 func (*GetOwnerRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{28}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *GetOwnerRequest) GetRead() *ReadOptions {
@@ -2306,7 +2667,7 @@ type GetOwnerResponse struct {
 
 func (x *GetOwnerResponse) Reset() {
 	*x = GetOwnerResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[29]
+	mi := &file_weir_v1_groups_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2318,7 +2679,7 @@ func (x *GetOwnerResponse) String() string {
 func (*GetOwnerResponse) ProtoMessage() {}
 
 func (x *GetOwnerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[29]
+	mi := &file_weir_v1_groups_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2331,7 +2692,7 @@ func (x *GetOwnerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOwnerResponse.ProtoReflect.Descriptor instead.
 func (*GetOwnerResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{29}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *GetOwnerResponse) GetHeader() *ResponseHeader {
@@ -2360,7 +2721,7 @@ type WatchOwnersRequest struct {
 
 func (x *WatchOwnersRequest) Reset() {
 	*x = WatchOwnersRequest{}
-	mi := &file_weir_v1_groups_proto_msgTypes[30]
+	mi := &file_weir_v1_groups_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2372,7 +2733,7 @@ func (x *WatchOwnersRequest) String() string {
 func (*WatchOwnersRequest) ProtoMessage() {}
 
 func (x *WatchOwnersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[30]
+	mi := &file_weir_v1_groups_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2385,7 +2746,7 @@ func (x *WatchOwnersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchOwnersRequest.ProtoReflect.Descriptor instead.
 func (*WatchOwnersRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{30}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *WatchOwnersRequest) GetGroup() string {
@@ -2425,7 +2786,7 @@ type WatchOwnersResponse struct {
 
 func (x *WatchOwnersResponse) Reset() {
 	*x = WatchOwnersResponse{}
-	mi := &file_weir_v1_groups_proto_msgTypes[31]
+	mi := &file_weir_v1_groups_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2437,7 +2798,7 @@ func (x *WatchOwnersResponse) String() string {
 func (*WatchOwnersResponse) ProtoMessage() {}
 
 func (x *WatchOwnersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_groups_proto_msgTypes[31]
+	mi := &file_weir_v1_groups_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2450,7 +2811,7 @@ func (x *WatchOwnersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchOwnersResponse.ProtoReflect.Descriptor instead.
 func (*WatchOwnersResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_groups_proto_rawDescGZIP(), []int{31}
+	return file_weir_v1_groups_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *WatchOwnersResponse) GetGeneration() uint64 {
@@ -2506,7 +2867,7 @@ var File_weir_v1_groups_proto protoreflect.FileDescriptor
 
 const file_weir_v1_groups_proto_rawDesc = "" +
 	"\n" +
-	"\x14weir/v1/groups.proto\x12\aweir.v1\x1a\x19weir/v1/changefeeds.proto\x1a\x14weir/v1/common.proto\x1a\x19weir/v1/dispatchers.proto\x1a\x1cweir/v1/group_barriers.proto\x1a\x16weir/v1/overview.proto\"\xa7\x06\n" +
+	"\x14weir/v1/groups.proto\x12\aweir.v1\x1a\x19weir/v1/changefeeds.proto\x1a\x14weir/v1/common.proto\x1a\x19weir/v1/dispatchers.proto\x1a\x1cweir/v1/group_barriers.proto\x1a\x16weir/v1/overview.proto\"\xf5\b\n" +
 	"\x05Group\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12,\n" +
@@ -2535,7 +2896,18 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\tunwatched\x18\x14 \x01(\tR\tunwatched\x12/\n" +
 	"\abarrier\x18\x15 \x01(\v2\x15.weir.v1.GroupBarrierR\abarrier\x12\x1c\n" +
 	"\twatermark\x18\x16 \x01(\x03R\twatermark\x12C\n" +
-	"\x10watermark_holder\x18\x17 \x01(\v2\x18.weir.v1.WatermarkHolderR\x0fwatermarkHolder\"R\n" +
+	"\x10watermark_holder\x18\x17 \x01(\v2\x18.weir.v1.WatermarkHolderR\x0fwatermarkHolder\x121\n" +
+	"\x12max_failing_shards\x18\x18 \x01(\rH\x00R\x10maxFailingShards\x88\x01\x01\x12\x1b\n" +
+	"\tstatus_at\x18\x19 \x01(\x04R\bstatusAt\x12*\n" +
+	"\x11parked_on_request\x18\x1a \x01(\rR\x0fparkedOnRequest\x12\x18\n" +
+	"\afailing\x18\x1b \x01(\rR\afailing\x12+\n" +
+	"\x11tolerated_failing\x18\x1c \x01(\rR\x10toleratedFailing\x12<\n" +
+	"\x0efailing_shards\x18\x1d \x03(\v2\x15.weir.v1.FailingShardR\rfailingShards\x124\n" +
+	"\fhighest_lags\x18\x1e \x03(\v2\x11.weir.v1.GroupLagR\vhighestLagsB\x15\n" +
+	"\x13_max_failing_shards\"<\n" +
+	"\fFailingShard\x12\x14\n" +
+	"\x05shard\x18\x01 \x01(\tR\x05shard\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"R\n" +
 	"\bGroupLag\x12\x15\n" +
 	"\x06lag_ms\x18\x01 \x01(\x04R\x05lagMs\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\tR\x05shard\x12\x19\n" +
@@ -2562,7 +2934,7 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\aVacancy\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12)\n" +
 	"\x10stopping_address\x18\x02 \x01(\tR\x0fstoppingAddress\x12\x18\n" +
-	"\amerging\x18\x03 \x01(\bR\amerging\"\xbc\x04\n" +
+	"\amerging\x18\x03 \x01(\bR\amerging\"\xd9\x04\n" +
 	"\x05Shard\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
@@ -2587,8 +2959,9 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\x05count\x18\x11 \x01(\rR\x05count\x12\"\n" +
 	"\fpredecessors\x18\x12 \x01(\tR\fpredecessors\x12\x18\n" +
 	"\acursors\x18\x13 \x01(\tR\acursors\x12\x1a\n" +
-	"\x06lag_ms\x18\x14 \x01(\x04H\x00R\x05lagMs\x88\x01\x01B\t\n" +
-	"\a_lag_ms\"\x8e\x02\n" +
+	"\x06lag_ms\x18\x14 \x01(\x04H\x00R\x05lagMs\x88\x01\x01\x12\x1b\n" +
+	"\tparked_at\x18\x15 \x01(\x04R\bparkedAtB\t\n" +
+	"\a_lag_ms\"\xd8\x02\n" +
 	"\x12CreateGroupRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -2596,7 +2969,9 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\x06shards\x18\x04 \x03(\tR\x06shards\x125\n" +
 	"\tplacement\x18\x05 \x01(\v2\x17.weir.v1.PlacementRulesR\tplacement\x121\n" +
 	"\x15max_shards_per_worker\x18\x06 \x01(\rR\x12maxShardsPerWorker\x12\x1c\n" +
-	"\tprotected\x18\a \x01(\bR\tprotected\"V\n" +
+	"\tprotected\x18\a \x01(\bR\tprotected\x121\n" +
+	"\x12max_failing_shards\x18\b \x01(\rH\x00R\x10maxFailingShards\x88\x01\x01B\x15\n" +
+	"\x13_max_failing_shards\"V\n" +
 	"\x13CreateGroupResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\"t\n" +
@@ -2615,25 +2990,44 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\x12ListGroupsResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12&\n" +
 	"\x06groups\x18\x02 \x03(\v2\x0e.weir.v1.GroupR\x06groups\x12&\n" +
-	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"\x85\x02\n" +
+	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"\xcf\x02\n" +
 	"\x12UpdateGroupRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x125\n" +
 	"\tplacement\x18\x03 \x01(\v2\x17.weir.v1.PlacementRulesR\tplacement\x12#\n" +
 	"\rupdate_fields\x18\x04 \x03(\tR\fupdateFields\x121\n" +
 	"\x15max_shards_per_worker\x18\x05 \x01(\rR\x12maxShardsPerWorker\x12\x1c\n" +
-	"\tprotected\x18\x06 \x01(\bR\tprotected\"F\n" +
+	"\tprotected\x18\x06 \x01(\bR\tprotected\x121\n" +
+	"\x12max_failing_shards\x18\a \x01(\rH\x00R\x10maxFailingShards\x88\x01\x01B\x15\n" +
+	"\x13_max_failing_shards\"F\n" +
 	"\x13UpdateGroupResponse\x12/\n" +
-	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\"\x99\x01\n" +
+	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\"\xb8\x01\n" +
 	"\x13ChangeShardsRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x10\n" +
 	"\x03add\x18\x03 \x03(\tR\x03add\x12\x16\n" +
 	"\x06remove\x18\x04 \x03(\tR\x06remove\x12\x12\n" +
-	"\x04park\x18\x05 \x03(\tR\x04park\"]\n" +
+	"\x04park\x18\x05 \x03(\tR\x04park\x12\x1d\n" +
+	"\n" +
+	"seen_index\x18\x06 \x01(\x04R\tseenIndex\"]\n" +
 	"\x14ChangeShardsResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x14\n" +
-	"\x05added\x18\x02 \x01(\x04R\x05added\"\xa4\x01\n" +
+	"\x05added\x18\x02 \x01(\x04R\x05added\"\xc7\x01\n" +
+	"\x10SetShardsRequest\x12.\n" +
+	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x14\n" +
+	"\x05group\x18\x02 \x01(\tR\x05group\x12\x16\n" +
+	"\x06shards\x18\x03 \x03(\tR\x06shards\x12\x1d\n" +
+	"\n" +
+	"allow_drop\x18\x04 \x01(\bR\tallowDrop\x12\x17\n" +
+	"\adry_run\x18\x05 \x01(\bR\x06dryRun\x12\x1d\n" +
+	"\n" +
+	"seen_index\x18\x06 \x01(\x04R\tseenIndex\"\xc9\x01\n" +
+	"\x11SetShardsResponse\x12/\n" +
+	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x14\n" +
+	"\x05added\x18\x02 \x03(\tR\x05added\x12\x18\n" +
+	"\adropped\x18\x03 \x03(\tR\adropped\x12#\n" +
+	"\rkept_unlisted\x18\x04 \x03(\tR\fkeptUnlisted\x12.\n" +
+	"\x13kept_unlisted_count\x18\x05 \x01(\x04R\x11keptUnlistedCount\"\xa4\x01\n" +
 	"\x12ResizeGroupRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -2648,19 +3042,25 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\x05count\x18\x03 \x01(\rR\x05count\"^\n" +
 	"\x0fReshardResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x1a\n" +
-	"\boperator\x18\x02 \x01(\x04R\boperator\"W\n" +
+	"\boperator\x18\x02 \x01(\x04R\boperator\"v\n" +
 	"\x11PauseGroupRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\"E\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1d\n" +
+	"\n" +
+	"seen_index\x18\x03 \x01(\x04R\tseenIndex\"E\n" +
 	"\x12PauseGroupResponse\x12/\n" +
-	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\"p\n" +
+	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\"\xa7\x01\n" +
 	"\x12ResumeGroupRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
-	"\x06shards\x18\x03 \x03(\tR\x06shards\"b\n" +
+	"\x06shards\x18\x03 \x03(\tR\x06shards\x12\x16\n" +
+	"\x06failed\x18\x04 \x01(\bR\x06failed\x12\x1d\n" +
+	"\n" +
+	"seen_index\x18\x05 \x01(\x04R\tseenIndex\"\x85\x01\n" +
 	"\x13ResumeGroupResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x1a\n" +
-	"\bunparked\x18\x02 \x01(\x04R\bunparked\"X\n" +
+	"\bunparked\x18\x02 \x01(\x04R\bunparked\x12!\n" +
+	"\fstill_parked\x18\x03 \x01(\x04R\vstillParked\"X\n" +
 	"\x12RemoveGroupRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\"F\n" +
@@ -2705,15 +3105,15 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\x18GROUP_STATUS_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14GROUP_STATUS_RUNNING\x10\x01\x12\x17\n" +
 	"\x13GROUP_STATUS_PAUSED\x10\x02\x12\x19\n" +
-	"\x15GROUP_STATUS_REMOVING\x10\x032\xca\n" +
-	"\n" +
+	"\x15GROUP_STATUS_REMOVING\x10\x032\x8e\v\n" +
 	"\x06Groups\x12H\n" +
 	"\vCreateGroup\x12\x1b.weir.v1.CreateGroupRequest\x1a\x1c.weir.v1.CreateGroupResponse\x12?\n" +
 	"\bGetGroup\x12\x18.weir.v1.GetGroupRequest\x1a\x19.weir.v1.GetGroupResponse\x12E\n" +
 	"\n" +
 	"ListGroups\x12\x1a.weir.v1.ListGroupsRequest\x1a\x1b.weir.v1.ListGroupsResponse\x12H\n" +
 	"\vUpdateGroup\x12\x1b.weir.v1.UpdateGroupRequest\x1a\x1c.weir.v1.UpdateGroupResponse\x12K\n" +
-	"\fChangeShards\x12\x1c.weir.v1.ChangeShardsRequest\x1a\x1d.weir.v1.ChangeShardsResponse\x12H\n" +
+	"\fChangeShards\x12\x1c.weir.v1.ChangeShardsRequest\x1a\x1d.weir.v1.ChangeShardsResponse\x12B\n" +
+	"\tSetShards\x12\x19.weir.v1.SetShardsRequest\x1a\x1a.weir.v1.SetShardsResponse\x12H\n" +
 	"\vResizeGroup\x12\x1b.weir.v1.ResizeGroupRequest\x1a\x1c.weir.v1.ResizeGroupResponse\x12<\n" +
 	"\aReshard\x12\x17.weir.v1.ReshardRequest\x1a\x18.weir.v1.ReshardResponse\x12E\n" +
 	"\n" +
@@ -2743,143 +3143,152 @@ func file_weir_v1_groups_proto_rawDescGZIP() []byte {
 }
 
 var file_weir_v1_groups_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_weir_v1_groups_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
+var file_weir_v1_groups_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 var file_weir_v1_groups_proto_goTypes = []any{
 	(GroupStatus)(0),                  // 0: weir.v1.GroupStatus
 	(*Group)(nil),                     // 1: weir.v1.Group
-	(*GroupLag)(nil),                  // 2: weir.v1.GroupLag
-	(*AutoResize)(nil),                // 3: weir.v1.AutoResize
-	(*Owner)(nil),                     // 4: weir.v1.Owner
-	(*Vacancy)(nil),                   // 5: weir.v1.Vacancy
-	(*Shard)(nil),                     // 6: weir.v1.Shard
-	(*CreateGroupRequest)(nil),        // 7: weir.v1.CreateGroupRequest
-	(*CreateGroupResponse)(nil),       // 8: weir.v1.CreateGroupResponse
-	(*GetGroupRequest)(nil),           // 9: weir.v1.GetGroupRequest
-	(*GetGroupResponse)(nil),          // 10: weir.v1.GetGroupResponse
-	(*ListGroupsRequest)(nil),         // 11: weir.v1.ListGroupsRequest
-	(*ListGroupsResponse)(nil),        // 12: weir.v1.ListGroupsResponse
-	(*UpdateGroupRequest)(nil),        // 13: weir.v1.UpdateGroupRequest
-	(*UpdateGroupResponse)(nil),       // 14: weir.v1.UpdateGroupResponse
-	(*ChangeShardsRequest)(nil),       // 15: weir.v1.ChangeShardsRequest
-	(*ChangeShardsResponse)(nil),      // 16: weir.v1.ChangeShardsResponse
-	(*ResizeGroupRequest)(nil),        // 17: weir.v1.ResizeGroupRequest
-	(*ResizeGroupResponse)(nil),       // 18: weir.v1.ResizeGroupResponse
-	(*ReshardRequest)(nil),            // 19: weir.v1.ReshardRequest
-	(*ReshardResponse)(nil),           // 20: weir.v1.ReshardResponse
-	(*PauseGroupRequest)(nil),         // 21: weir.v1.PauseGroupRequest
-	(*PauseGroupResponse)(nil),        // 22: weir.v1.PauseGroupResponse
-	(*ResumeGroupRequest)(nil),        // 23: weir.v1.ResumeGroupRequest
-	(*ResumeGroupResponse)(nil),       // 24: weir.v1.ResumeGroupResponse
-	(*RemoveGroupRequest)(nil),        // 25: weir.v1.RemoveGroupRequest
-	(*RemoveGroupResponse)(nil),       // 26: weir.v1.RemoveGroupResponse
-	(*ListShardsRequest)(nil),         // 27: weir.v1.ListShardsRequest
-	(*ListShardsResponse)(nil),        // 28: weir.v1.ListShardsResponse
-	(*GetOwnerRequest)(nil),           // 29: weir.v1.GetOwnerRequest
-	(*GetOwnerResponse)(nil),          // 30: weir.v1.GetOwnerResponse
-	(*WatchOwnersRequest)(nil),        // 31: weir.v1.WatchOwnersRequest
-	(*WatchOwnersResponse)(nil),       // 32: weir.v1.WatchOwnersResponse
-	(*PlacementRules)(nil),            // 33: weir.v1.PlacementRules
-	(*Concern)(nil),                   // 34: weir.v1.Concern
-	(*GroupBarrier)(nil),              // 35: weir.v1.GroupBarrier
-	(*WatermarkHolder)(nil),           // 36: weir.v1.WatermarkHolder
-	(Phase)(0),                        // 37: weir.v1.Phase
-	(*RequestHeader)(nil),             // 38: weir.v1.RequestHeader
-	(*ResponseHeader)(nil),            // 39: weir.v1.ResponseHeader
-	(*ReadOptions)(nil),               // 40: weir.v1.ReadOptions
-	(*RequestBarrierRequest)(nil),     // 41: weir.v1.RequestBarrierRequest
-	(*GetGroupBarrierRequest)(nil),    // 42: weir.v1.GetGroupBarrierRequest
-	(*ListGroupBarriersRequest)(nil),  // 43: weir.v1.ListGroupBarriersRequest
-	(*CancelBarrierRequest)(nil),      // 44: weir.v1.CancelBarrierRequest
-	(*GetWatermarkRequest)(nil),       // 45: weir.v1.GetWatermarkRequest
-	(*RequestBarrierResponse)(nil),    // 46: weir.v1.RequestBarrierResponse
-	(*GetGroupBarrierResponse)(nil),   // 47: weir.v1.GetGroupBarrierResponse
-	(*ListGroupBarriersResponse)(nil), // 48: weir.v1.ListGroupBarriersResponse
-	(*CancelBarrierResponse)(nil),     // 49: weir.v1.CancelBarrierResponse
-	(*GetWatermarkResponse)(nil),      // 50: weir.v1.GetWatermarkResponse
+	(*FailingShard)(nil),              // 2: weir.v1.FailingShard
+	(*GroupLag)(nil),                  // 3: weir.v1.GroupLag
+	(*AutoResize)(nil),                // 4: weir.v1.AutoResize
+	(*Owner)(nil),                     // 5: weir.v1.Owner
+	(*Vacancy)(nil),                   // 6: weir.v1.Vacancy
+	(*Shard)(nil),                     // 7: weir.v1.Shard
+	(*CreateGroupRequest)(nil),        // 8: weir.v1.CreateGroupRequest
+	(*CreateGroupResponse)(nil),       // 9: weir.v1.CreateGroupResponse
+	(*GetGroupRequest)(nil),           // 10: weir.v1.GetGroupRequest
+	(*GetGroupResponse)(nil),          // 11: weir.v1.GetGroupResponse
+	(*ListGroupsRequest)(nil),         // 12: weir.v1.ListGroupsRequest
+	(*ListGroupsResponse)(nil),        // 13: weir.v1.ListGroupsResponse
+	(*UpdateGroupRequest)(nil),        // 14: weir.v1.UpdateGroupRequest
+	(*UpdateGroupResponse)(nil),       // 15: weir.v1.UpdateGroupResponse
+	(*ChangeShardsRequest)(nil),       // 16: weir.v1.ChangeShardsRequest
+	(*ChangeShardsResponse)(nil),      // 17: weir.v1.ChangeShardsResponse
+	(*SetShardsRequest)(nil),          // 18: weir.v1.SetShardsRequest
+	(*SetShardsResponse)(nil),         // 19: weir.v1.SetShardsResponse
+	(*ResizeGroupRequest)(nil),        // 20: weir.v1.ResizeGroupRequest
+	(*ResizeGroupResponse)(nil),       // 21: weir.v1.ResizeGroupResponse
+	(*ReshardRequest)(nil),            // 22: weir.v1.ReshardRequest
+	(*ReshardResponse)(nil),           // 23: weir.v1.ReshardResponse
+	(*PauseGroupRequest)(nil),         // 24: weir.v1.PauseGroupRequest
+	(*PauseGroupResponse)(nil),        // 25: weir.v1.PauseGroupResponse
+	(*ResumeGroupRequest)(nil),        // 26: weir.v1.ResumeGroupRequest
+	(*ResumeGroupResponse)(nil),       // 27: weir.v1.ResumeGroupResponse
+	(*RemoveGroupRequest)(nil),        // 28: weir.v1.RemoveGroupRequest
+	(*RemoveGroupResponse)(nil),       // 29: weir.v1.RemoveGroupResponse
+	(*ListShardsRequest)(nil),         // 30: weir.v1.ListShardsRequest
+	(*ListShardsResponse)(nil),        // 31: weir.v1.ListShardsResponse
+	(*GetOwnerRequest)(nil),           // 32: weir.v1.GetOwnerRequest
+	(*GetOwnerResponse)(nil),          // 33: weir.v1.GetOwnerResponse
+	(*WatchOwnersRequest)(nil),        // 34: weir.v1.WatchOwnersRequest
+	(*WatchOwnersResponse)(nil),       // 35: weir.v1.WatchOwnersResponse
+	(*PlacementRules)(nil),            // 36: weir.v1.PlacementRules
+	(*Concern)(nil),                   // 37: weir.v1.Concern
+	(*GroupBarrier)(nil),              // 38: weir.v1.GroupBarrier
+	(*WatermarkHolder)(nil),           // 39: weir.v1.WatermarkHolder
+	(Phase)(0),                        // 40: weir.v1.Phase
+	(*RequestHeader)(nil),             // 41: weir.v1.RequestHeader
+	(*ResponseHeader)(nil),            // 42: weir.v1.ResponseHeader
+	(*ReadOptions)(nil),               // 43: weir.v1.ReadOptions
+	(*RequestBarrierRequest)(nil),     // 44: weir.v1.RequestBarrierRequest
+	(*GetGroupBarrierRequest)(nil),    // 45: weir.v1.GetGroupBarrierRequest
+	(*ListGroupBarriersRequest)(nil),  // 46: weir.v1.ListGroupBarriersRequest
+	(*CancelBarrierRequest)(nil),      // 47: weir.v1.CancelBarrierRequest
+	(*GetWatermarkRequest)(nil),       // 48: weir.v1.GetWatermarkRequest
+	(*RequestBarrierResponse)(nil),    // 49: weir.v1.RequestBarrierResponse
+	(*GetGroupBarrierResponse)(nil),   // 50: weir.v1.GetGroupBarrierResponse
+	(*ListGroupBarriersResponse)(nil), // 51: weir.v1.ListGroupBarriersResponse
+	(*CancelBarrierResponse)(nil),     // 52: weir.v1.CancelBarrierResponse
+	(*GetWatermarkResponse)(nil),      // 53: weir.v1.GetWatermarkResponse
 }
 var file_weir_v1_groups_proto_depIdxs = []int32{
 	0,  // 0: weir.v1.Group.status:type_name -> weir.v1.GroupStatus
-	33, // 1: weir.v1.Group.placement:type_name -> weir.v1.PlacementRules
-	34, // 2: weir.v1.Group.concerns:type_name -> weir.v1.Concern
-	3,  // 3: weir.v1.Group.auto_resize:type_name -> weir.v1.AutoResize
-	2,  // 4: weir.v1.Group.lag:type_name -> weir.v1.GroupLag
-	35, // 5: weir.v1.Group.barrier:type_name -> weir.v1.GroupBarrier
-	36, // 6: weir.v1.Group.watermark_holder:type_name -> weir.v1.WatermarkHolder
-	5,  // 7: weir.v1.Owner.vacancy:type_name -> weir.v1.Vacancy
-	37, // 8: weir.v1.Shard.phase:type_name -> weir.v1.Phase
-	38, // 9: weir.v1.CreateGroupRequest.header:type_name -> weir.v1.RequestHeader
-	33, // 10: weir.v1.CreateGroupRequest.placement:type_name -> weir.v1.PlacementRules
-	39, // 11: weir.v1.CreateGroupResponse.header:type_name -> weir.v1.ResponseHeader
-	40, // 12: weir.v1.GetGroupRequest.read:type_name -> weir.v1.ReadOptions
-	39, // 13: weir.v1.GetGroupResponse.header:type_name -> weir.v1.ResponseHeader
-	1,  // 14: weir.v1.GetGroupResponse.group:type_name -> weir.v1.Group
-	40, // 15: weir.v1.ListGroupsRequest.read:type_name -> weir.v1.ReadOptions
-	39, // 16: weir.v1.ListGroupsResponse.header:type_name -> weir.v1.ResponseHeader
-	1,  // 17: weir.v1.ListGroupsResponse.groups:type_name -> weir.v1.Group
-	38, // 18: weir.v1.UpdateGroupRequest.header:type_name -> weir.v1.RequestHeader
-	33, // 19: weir.v1.UpdateGroupRequest.placement:type_name -> weir.v1.PlacementRules
-	39, // 20: weir.v1.UpdateGroupResponse.header:type_name -> weir.v1.ResponseHeader
-	38, // 21: weir.v1.ChangeShardsRequest.header:type_name -> weir.v1.RequestHeader
-	39, // 22: weir.v1.ChangeShardsResponse.header:type_name -> weir.v1.ResponseHeader
-	38, // 23: weir.v1.ResizeGroupRequest.header:type_name -> weir.v1.RequestHeader
-	3,  // 24: weir.v1.ResizeGroupRequest.auto_resize:type_name -> weir.v1.AutoResize
-	39, // 25: weir.v1.ResizeGroupResponse.header:type_name -> weir.v1.ResponseHeader
-	38, // 26: weir.v1.ReshardRequest.header:type_name -> weir.v1.RequestHeader
-	39, // 27: weir.v1.ReshardResponse.header:type_name -> weir.v1.ResponseHeader
-	38, // 28: weir.v1.PauseGroupRequest.header:type_name -> weir.v1.RequestHeader
-	39, // 29: weir.v1.PauseGroupResponse.header:type_name -> weir.v1.ResponseHeader
-	38, // 30: weir.v1.ResumeGroupRequest.header:type_name -> weir.v1.RequestHeader
-	39, // 31: weir.v1.ResumeGroupResponse.header:type_name -> weir.v1.ResponseHeader
-	38, // 32: weir.v1.RemoveGroupRequest.header:type_name -> weir.v1.RequestHeader
-	39, // 33: weir.v1.RemoveGroupResponse.header:type_name -> weir.v1.ResponseHeader
-	40, // 34: weir.v1.ListShardsRequest.read:type_name -> weir.v1.ReadOptions
-	39, // 35: weir.v1.ListShardsResponse.header:type_name -> weir.v1.ResponseHeader
-	6,  // 36: weir.v1.ListShardsResponse.shards:type_name -> weir.v1.Shard
-	40, // 37: weir.v1.GetOwnerRequest.read:type_name -> weir.v1.ReadOptions
-	39, // 38: weir.v1.GetOwnerResponse.header:type_name -> weir.v1.ResponseHeader
-	4,  // 39: weir.v1.GetOwnerResponse.owner:type_name -> weir.v1.Owner
-	4,  // 40: weir.v1.WatchOwnersResponse.owners:type_name -> weir.v1.Owner
-	7,  // 41: weir.v1.Groups.CreateGroup:input_type -> weir.v1.CreateGroupRequest
-	9,  // 42: weir.v1.Groups.GetGroup:input_type -> weir.v1.GetGroupRequest
-	11, // 43: weir.v1.Groups.ListGroups:input_type -> weir.v1.ListGroupsRequest
-	13, // 44: weir.v1.Groups.UpdateGroup:input_type -> weir.v1.UpdateGroupRequest
-	15, // 45: weir.v1.Groups.ChangeShards:input_type -> weir.v1.ChangeShardsRequest
-	17, // 46: weir.v1.Groups.ResizeGroup:input_type -> weir.v1.ResizeGroupRequest
-	19, // 47: weir.v1.Groups.Reshard:input_type -> weir.v1.ReshardRequest
-	21, // 48: weir.v1.Groups.PauseGroup:input_type -> weir.v1.PauseGroupRequest
-	23, // 49: weir.v1.Groups.ResumeGroup:input_type -> weir.v1.ResumeGroupRequest
-	25, // 50: weir.v1.Groups.RemoveGroup:input_type -> weir.v1.RemoveGroupRequest
-	27, // 51: weir.v1.Groups.ListShards:input_type -> weir.v1.ListShardsRequest
-	29, // 52: weir.v1.Groups.GetOwner:input_type -> weir.v1.GetOwnerRequest
-	31, // 53: weir.v1.Groups.WatchOwners:input_type -> weir.v1.WatchOwnersRequest
-	41, // 54: weir.v1.Groups.RequestBarrier:input_type -> weir.v1.RequestBarrierRequest
-	42, // 55: weir.v1.Groups.GetGroupBarrier:input_type -> weir.v1.GetGroupBarrierRequest
-	43, // 56: weir.v1.Groups.ListGroupBarriers:input_type -> weir.v1.ListGroupBarriersRequest
-	44, // 57: weir.v1.Groups.CancelBarrier:input_type -> weir.v1.CancelBarrierRequest
-	45, // 58: weir.v1.Groups.GetWatermark:input_type -> weir.v1.GetWatermarkRequest
-	8,  // 59: weir.v1.Groups.CreateGroup:output_type -> weir.v1.CreateGroupResponse
-	10, // 60: weir.v1.Groups.GetGroup:output_type -> weir.v1.GetGroupResponse
-	12, // 61: weir.v1.Groups.ListGroups:output_type -> weir.v1.ListGroupsResponse
-	14, // 62: weir.v1.Groups.UpdateGroup:output_type -> weir.v1.UpdateGroupResponse
-	16, // 63: weir.v1.Groups.ChangeShards:output_type -> weir.v1.ChangeShardsResponse
-	18, // 64: weir.v1.Groups.ResizeGroup:output_type -> weir.v1.ResizeGroupResponse
-	20, // 65: weir.v1.Groups.Reshard:output_type -> weir.v1.ReshardResponse
-	22, // 66: weir.v1.Groups.PauseGroup:output_type -> weir.v1.PauseGroupResponse
-	24, // 67: weir.v1.Groups.ResumeGroup:output_type -> weir.v1.ResumeGroupResponse
-	26, // 68: weir.v1.Groups.RemoveGroup:output_type -> weir.v1.RemoveGroupResponse
-	28, // 69: weir.v1.Groups.ListShards:output_type -> weir.v1.ListShardsResponse
-	30, // 70: weir.v1.Groups.GetOwner:output_type -> weir.v1.GetOwnerResponse
-	32, // 71: weir.v1.Groups.WatchOwners:output_type -> weir.v1.WatchOwnersResponse
-	46, // 72: weir.v1.Groups.RequestBarrier:output_type -> weir.v1.RequestBarrierResponse
-	47, // 73: weir.v1.Groups.GetGroupBarrier:output_type -> weir.v1.GetGroupBarrierResponse
-	48, // 74: weir.v1.Groups.ListGroupBarriers:output_type -> weir.v1.ListGroupBarriersResponse
-	49, // 75: weir.v1.Groups.CancelBarrier:output_type -> weir.v1.CancelBarrierResponse
-	50, // 76: weir.v1.Groups.GetWatermark:output_type -> weir.v1.GetWatermarkResponse
-	59, // [59:77] is the sub-list for method output_type
-	41, // [41:59] is the sub-list for method input_type
-	41, // [41:41] is the sub-list for extension type_name
-	41, // [41:41] is the sub-list for extension extendee
-	0,  // [0:41] is the sub-list for field type_name
+	36, // 1: weir.v1.Group.placement:type_name -> weir.v1.PlacementRules
+	37, // 2: weir.v1.Group.concerns:type_name -> weir.v1.Concern
+	4,  // 3: weir.v1.Group.auto_resize:type_name -> weir.v1.AutoResize
+	3,  // 4: weir.v1.Group.lag:type_name -> weir.v1.GroupLag
+	38, // 5: weir.v1.Group.barrier:type_name -> weir.v1.GroupBarrier
+	39, // 6: weir.v1.Group.watermark_holder:type_name -> weir.v1.WatermarkHolder
+	2,  // 7: weir.v1.Group.failing_shards:type_name -> weir.v1.FailingShard
+	3,  // 8: weir.v1.Group.highest_lags:type_name -> weir.v1.GroupLag
+	6,  // 9: weir.v1.Owner.vacancy:type_name -> weir.v1.Vacancy
+	40, // 10: weir.v1.Shard.phase:type_name -> weir.v1.Phase
+	41, // 11: weir.v1.CreateGroupRequest.header:type_name -> weir.v1.RequestHeader
+	36, // 12: weir.v1.CreateGroupRequest.placement:type_name -> weir.v1.PlacementRules
+	42, // 13: weir.v1.CreateGroupResponse.header:type_name -> weir.v1.ResponseHeader
+	43, // 14: weir.v1.GetGroupRequest.read:type_name -> weir.v1.ReadOptions
+	42, // 15: weir.v1.GetGroupResponse.header:type_name -> weir.v1.ResponseHeader
+	1,  // 16: weir.v1.GetGroupResponse.group:type_name -> weir.v1.Group
+	43, // 17: weir.v1.ListGroupsRequest.read:type_name -> weir.v1.ReadOptions
+	42, // 18: weir.v1.ListGroupsResponse.header:type_name -> weir.v1.ResponseHeader
+	1,  // 19: weir.v1.ListGroupsResponse.groups:type_name -> weir.v1.Group
+	41, // 20: weir.v1.UpdateGroupRequest.header:type_name -> weir.v1.RequestHeader
+	36, // 21: weir.v1.UpdateGroupRequest.placement:type_name -> weir.v1.PlacementRules
+	42, // 22: weir.v1.UpdateGroupResponse.header:type_name -> weir.v1.ResponseHeader
+	41, // 23: weir.v1.ChangeShardsRequest.header:type_name -> weir.v1.RequestHeader
+	42, // 24: weir.v1.ChangeShardsResponse.header:type_name -> weir.v1.ResponseHeader
+	41, // 25: weir.v1.SetShardsRequest.header:type_name -> weir.v1.RequestHeader
+	42, // 26: weir.v1.SetShardsResponse.header:type_name -> weir.v1.ResponseHeader
+	41, // 27: weir.v1.ResizeGroupRequest.header:type_name -> weir.v1.RequestHeader
+	4,  // 28: weir.v1.ResizeGroupRequest.auto_resize:type_name -> weir.v1.AutoResize
+	42, // 29: weir.v1.ResizeGroupResponse.header:type_name -> weir.v1.ResponseHeader
+	41, // 30: weir.v1.ReshardRequest.header:type_name -> weir.v1.RequestHeader
+	42, // 31: weir.v1.ReshardResponse.header:type_name -> weir.v1.ResponseHeader
+	41, // 32: weir.v1.PauseGroupRequest.header:type_name -> weir.v1.RequestHeader
+	42, // 33: weir.v1.PauseGroupResponse.header:type_name -> weir.v1.ResponseHeader
+	41, // 34: weir.v1.ResumeGroupRequest.header:type_name -> weir.v1.RequestHeader
+	42, // 35: weir.v1.ResumeGroupResponse.header:type_name -> weir.v1.ResponseHeader
+	41, // 36: weir.v1.RemoveGroupRequest.header:type_name -> weir.v1.RequestHeader
+	42, // 37: weir.v1.RemoveGroupResponse.header:type_name -> weir.v1.ResponseHeader
+	43, // 38: weir.v1.ListShardsRequest.read:type_name -> weir.v1.ReadOptions
+	42, // 39: weir.v1.ListShardsResponse.header:type_name -> weir.v1.ResponseHeader
+	7,  // 40: weir.v1.ListShardsResponse.shards:type_name -> weir.v1.Shard
+	43, // 41: weir.v1.GetOwnerRequest.read:type_name -> weir.v1.ReadOptions
+	42, // 42: weir.v1.GetOwnerResponse.header:type_name -> weir.v1.ResponseHeader
+	5,  // 43: weir.v1.GetOwnerResponse.owner:type_name -> weir.v1.Owner
+	5,  // 44: weir.v1.WatchOwnersResponse.owners:type_name -> weir.v1.Owner
+	8,  // 45: weir.v1.Groups.CreateGroup:input_type -> weir.v1.CreateGroupRequest
+	10, // 46: weir.v1.Groups.GetGroup:input_type -> weir.v1.GetGroupRequest
+	12, // 47: weir.v1.Groups.ListGroups:input_type -> weir.v1.ListGroupsRequest
+	14, // 48: weir.v1.Groups.UpdateGroup:input_type -> weir.v1.UpdateGroupRequest
+	16, // 49: weir.v1.Groups.ChangeShards:input_type -> weir.v1.ChangeShardsRequest
+	18, // 50: weir.v1.Groups.SetShards:input_type -> weir.v1.SetShardsRequest
+	20, // 51: weir.v1.Groups.ResizeGroup:input_type -> weir.v1.ResizeGroupRequest
+	22, // 52: weir.v1.Groups.Reshard:input_type -> weir.v1.ReshardRequest
+	24, // 53: weir.v1.Groups.PauseGroup:input_type -> weir.v1.PauseGroupRequest
+	26, // 54: weir.v1.Groups.ResumeGroup:input_type -> weir.v1.ResumeGroupRequest
+	28, // 55: weir.v1.Groups.RemoveGroup:input_type -> weir.v1.RemoveGroupRequest
+	30, // 56: weir.v1.Groups.ListShards:input_type -> weir.v1.ListShardsRequest
+	32, // 57: weir.v1.Groups.GetOwner:input_type -> weir.v1.GetOwnerRequest
+	34, // 58: weir.v1.Groups.WatchOwners:input_type -> weir.v1.WatchOwnersRequest
+	44, // 59: weir.v1.Groups.RequestBarrier:input_type -> weir.v1.RequestBarrierRequest
+	45, // 60: weir.v1.Groups.GetGroupBarrier:input_type -> weir.v1.GetGroupBarrierRequest
+	46, // 61: weir.v1.Groups.ListGroupBarriers:input_type -> weir.v1.ListGroupBarriersRequest
+	47, // 62: weir.v1.Groups.CancelBarrier:input_type -> weir.v1.CancelBarrierRequest
+	48, // 63: weir.v1.Groups.GetWatermark:input_type -> weir.v1.GetWatermarkRequest
+	9,  // 64: weir.v1.Groups.CreateGroup:output_type -> weir.v1.CreateGroupResponse
+	11, // 65: weir.v1.Groups.GetGroup:output_type -> weir.v1.GetGroupResponse
+	13, // 66: weir.v1.Groups.ListGroups:output_type -> weir.v1.ListGroupsResponse
+	15, // 67: weir.v1.Groups.UpdateGroup:output_type -> weir.v1.UpdateGroupResponse
+	17, // 68: weir.v1.Groups.ChangeShards:output_type -> weir.v1.ChangeShardsResponse
+	19, // 69: weir.v1.Groups.SetShards:output_type -> weir.v1.SetShardsResponse
+	21, // 70: weir.v1.Groups.ResizeGroup:output_type -> weir.v1.ResizeGroupResponse
+	23, // 71: weir.v1.Groups.Reshard:output_type -> weir.v1.ReshardResponse
+	25, // 72: weir.v1.Groups.PauseGroup:output_type -> weir.v1.PauseGroupResponse
+	27, // 73: weir.v1.Groups.ResumeGroup:output_type -> weir.v1.ResumeGroupResponse
+	29, // 74: weir.v1.Groups.RemoveGroup:output_type -> weir.v1.RemoveGroupResponse
+	31, // 75: weir.v1.Groups.ListShards:output_type -> weir.v1.ListShardsResponse
+	33, // 76: weir.v1.Groups.GetOwner:output_type -> weir.v1.GetOwnerResponse
+	35, // 77: weir.v1.Groups.WatchOwners:output_type -> weir.v1.WatchOwnersResponse
+	49, // 78: weir.v1.Groups.RequestBarrier:output_type -> weir.v1.RequestBarrierResponse
+	50, // 79: weir.v1.Groups.GetGroupBarrier:output_type -> weir.v1.GetGroupBarrierResponse
+	51, // 80: weir.v1.Groups.ListGroupBarriers:output_type -> weir.v1.ListGroupBarriersResponse
+	52, // 81: weir.v1.Groups.CancelBarrier:output_type -> weir.v1.CancelBarrierResponse
+	53, // 82: weir.v1.Groups.GetWatermark:output_type -> weir.v1.GetWatermarkResponse
+	64, // [64:83] is the sub-list for method output_type
+	45, // [45:64] is the sub-list for method input_type
+	45, // [45:45] is the sub-list for extension type_name
+	45, // [45:45] is the sub-list for extension extendee
+	0,  // [0:45] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_groups_proto_init() }
@@ -2892,8 +3301,11 @@ func file_weir_v1_groups_proto_init() {
 	file_weir_v1_dispatchers_proto_init()
 	file_weir_v1_group_barriers_proto_init()
 	file_weir_v1_overview_proto_init()
-	file_weir_v1_groups_proto_msgTypes[5].OneofWrappers = []any{}
-	file_weir_v1_groups_proto_msgTypes[28].OneofWrappers = []any{
+	file_weir_v1_groups_proto_msgTypes[0].OneofWrappers = []any{}
+	file_weir_v1_groups_proto_msgTypes[6].OneofWrappers = []any{}
+	file_weir_v1_groups_proto_msgTypes[7].OneofWrappers = []any{}
+	file_weir_v1_groups_proto_msgTypes[13].OneofWrappers = []any{}
+	file_weir_v1_groups_proto_msgTypes[31].OneofWrappers = []any{
 		(*GetOwnerRequest_Key)(nil),
 		(*GetOwnerRequest_Shard)(nil),
 	}
@@ -2903,7 +3315,7 @@ func file_weir_v1_groups_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_groups_proto_rawDesc), len(file_weir_v1_groups_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   32,
+			NumMessages:   35,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

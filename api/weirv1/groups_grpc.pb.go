@@ -24,6 +24,7 @@ const (
 	Groups_ListGroups_FullMethodName        = "/weir.v1.Groups/ListGroups"
 	Groups_UpdateGroup_FullMethodName       = "/weir.v1.Groups/UpdateGroup"
 	Groups_ChangeShards_FullMethodName      = "/weir.v1.Groups/ChangeShards"
+	Groups_SetShards_FullMethodName         = "/weir.v1.Groups/SetShards"
 	Groups_ResizeGroup_FullMethodName       = "/weir.v1.Groups/ResizeGroup"
 	Groups_Reshard_FullMethodName           = "/weir.v1.Groups/Reshard"
 	Groups_PauseGroup_FullMethodName        = "/weir.v1.Groups/PauseGroup"
@@ -52,10 +53,13 @@ type GroupsClient interface {
 	GetGroup(ctx context.Context, in *GetGroupRequest, opts ...grpc.CallOption) (*GetGroupResponse, error)
 	// ListGroups lists the groups, oldest first, including those being removed.
 	ListGroups(ctx context.Context, in *ListGroupsRequest, opts ...grpc.CallOption) (*ListGroupsResponse, error)
-	// UpdateGroup changes a group's placement rules, its limit of shards per worker or its protection. The group need not be paused.
+	// UpdateGroup changes a group's placement rules, its limits or its protection. The group need not be paused.
 	UpdateGroup(ctx context.Context, in *UpdateGroupRequest, opts ...grpc.CallOption) (*UpdateGroupResponse, error)
 	// ChangeShards adds and removes named shards, or parks shards of any group.
 	ChangeShards(ctx context.Context, in *ChangeShardsRequest, opts ...grpc.CallOption) (*ChangeShardsResponse, error)
+	// SetShards declares the named shards that a group should have, and applies the difference atomically. It is idempotent, and
+	// writes nothing to the log if there is no difference. A worker's certificate may add shards, but not drop them.
+	SetShards(ctx context.Context, in *SetShardsRequest, opts ...grpc.CallOption) (*SetShardsResponse, error)
 	// ResizeGroup changes the count of a group, or its automatic resizing. The scheduler then splits and merges the shards while the
 	// others keep working. It needs workers that have declared RegisterRequest.resizable.
 	ResizeGroup(ctx context.Context, in *ResizeGroupRequest, opts ...grpc.CallOption) (*ResizeGroupResponse, error)
@@ -63,7 +67,7 @@ type GroupsClient interface {
 	Reshard(ctx context.Context, in *ReshardRequest, opts ...grpc.CallOption) (*ReshardResponse, error)
 	// PauseGroup stops every shard of a group.
 	PauseGroup(ctx context.Context, in *PauseGroupRequest, opts ...grpc.CallOption) (*PauseGroupResponse, error)
-	// ResumeGroup lets the shards of a paused group, and parked shards, be placed again.
+	// ResumeGroup ends a pause, or resumes parked shards. One request never does both.
 	ResumeGroup(ctx context.Context, in *ResumeGroupRequest, opts ...grpc.CallOption) (*ResumeGroupResponse, error)
 	// RemoveGroup starts the removal of a group. Its name stays taken until all its shards have stopped.
 	RemoveGroup(ctx context.Context, in *RemoveGroupRequest, opts ...grpc.CallOption) (*RemoveGroupResponse, error)
@@ -138,6 +142,16 @@ func (c *groupsClient) ChangeShards(ctx context.Context, in *ChangeShardsRequest
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ChangeShardsResponse)
 	err := c.cc.Invoke(ctx, Groups_ChangeShards_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *groupsClient) SetShards(ctx context.Context, in *SetShardsRequest, opts ...grpc.CallOption) (*SetShardsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SetShardsResponse)
+	err := c.cc.Invoke(ctx, Groups_SetShards_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -296,10 +310,13 @@ type GroupsServer interface {
 	GetGroup(context.Context, *GetGroupRequest) (*GetGroupResponse, error)
 	// ListGroups lists the groups, oldest first, including those being removed.
 	ListGroups(context.Context, *ListGroupsRequest) (*ListGroupsResponse, error)
-	// UpdateGroup changes a group's placement rules, its limit of shards per worker or its protection. The group need not be paused.
+	// UpdateGroup changes a group's placement rules, its limits or its protection. The group need not be paused.
 	UpdateGroup(context.Context, *UpdateGroupRequest) (*UpdateGroupResponse, error)
 	// ChangeShards adds and removes named shards, or parks shards of any group.
 	ChangeShards(context.Context, *ChangeShardsRequest) (*ChangeShardsResponse, error)
+	// SetShards declares the named shards that a group should have, and applies the difference atomically. It is idempotent, and
+	// writes nothing to the log if there is no difference. A worker's certificate may add shards, but not drop them.
+	SetShards(context.Context, *SetShardsRequest) (*SetShardsResponse, error)
 	// ResizeGroup changes the count of a group, or its automatic resizing. The scheduler then splits and merges the shards while the
 	// others keep working. It needs workers that have declared RegisterRequest.resizable.
 	ResizeGroup(context.Context, *ResizeGroupRequest) (*ResizeGroupResponse, error)
@@ -307,7 +324,7 @@ type GroupsServer interface {
 	Reshard(context.Context, *ReshardRequest) (*ReshardResponse, error)
 	// PauseGroup stops every shard of a group.
 	PauseGroup(context.Context, *PauseGroupRequest) (*PauseGroupResponse, error)
-	// ResumeGroup lets the shards of a paused group, and parked shards, be placed again.
+	// ResumeGroup ends a pause, or resumes parked shards. One request never does both.
 	ResumeGroup(context.Context, *ResumeGroupRequest) (*ResumeGroupResponse, error)
 	// RemoveGroup starts the removal of a group. Its name stays taken until all its shards have stopped.
 	RemoveGroup(context.Context, *RemoveGroupRequest) (*RemoveGroupResponse, error)
@@ -352,6 +369,9 @@ func (UnimplementedGroupsServer) UpdateGroup(context.Context, *UpdateGroupReques
 }
 func (UnimplementedGroupsServer) ChangeShards(context.Context, *ChangeShardsRequest) (*ChangeShardsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ChangeShards not implemented")
+}
+func (UnimplementedGroupsServer) SetShards(context.Context, *SetShardsRequest) (*SetShardsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetShards not implemented")
 }
 func (UnimplementedGroupsServer) ResizeGroup(context.Context, *ResizeGroupRequest) (*ResizeGroupResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ResizeGroup not implemented")
@@ -499,6 +519,24 @@ func _Groups_ChangeShards_Handler(srv interface{}, ctx context.Context, dec func
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(GroupsServer).ChangeShards(ctx, req.(*ChangeShardsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Groups_SetShards_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetShardsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(GroupsServer).SetShards(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Groups_SetShards_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(GroupsServer).SetShards(ctx, req.(*SetShardsRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -756,6 +794,10 @@ var Groups_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ChangeShards",
 			Handler:    _Groups_ChangeShards_Handler,
+		},
+		{
+			MethodName: "SetShards",
+			Handler:    _Groups_SetShards_Handler,
 		},
 		{
 			MethodName: "ResizeGroup",

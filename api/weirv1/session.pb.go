@@ -262,6 +262,71 @@ func (OrderKind) EnumDescriptor() ([]byte, []int) {
 	return file_weir_v1_session_proto_rawDescGZIP(), []int{3}
 }
 
+// StopCause says why a shard must stop. If several apply, the order has the last one in this list.
+type StopCause int32
+
+const (
+	// The dispatcher is no shard, the placement is no longer current, or the server is of an earlier release.
+	StopCause_STOP_CAUSE_UNSPECIFIED StopCause = 0
+	// The shard's work continues with another owner, after a move or a resize.
+	StopCause_STOP_CAUSE_MOVE StopCause = 1
+	// The group is paused.
+	StopCause_STOP_CAUSE_PAUSE StopCause = 2
+	// The shard is parked.
+	StopCause_STOP_CAUSE_PARK StopCause = 3
+	// The named shard has been dropped.
+	StopCause_STOP_CAUSE_SHARD_REMOVED StopCause = 4
+	// The group is being removed.
+	StopCause_STOP_CAUSE_GROUP_REMOVED StopCause = 5
+)
+
+// Enum value maps for StopCause.
+var (
+	StopCause_name = map[int32]string{
+		0: "STOP_CAUSE_UNSPECIFIED",
+		1: "STOP_CAUSE_MOVE",
+		2: "STOP_CAUSE_PAUSE",
+		3: "STOP_CAUSE_PARK",
+		4: "STOP_CAUSE_SHARD_REMOVED",
+		5: "STOP_CAUSE_GROUP_REMOVED",
+	}
+	StopCause_value = map[string]int32{
+		"STOP_CAUSE_UNSPECIFIED":   0,
+		"STOP_CAUSE_MOVE":          1,
+		"STOP_CAUSE_PAUSE":         2,
+		"STOP_CAUSE_PARK":          3,
+		"STOP_CAUSE_SHARD_REMOVED": 4,
+		"STOP_CAUSE_GROUP_REMOVED": 5,
+	}
+)
+
+func (x StopCause) Enum() *StopCause {
+	p := new(StopCause)
+	*p = x
+	return p
+}
+
+func (x StopCause) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (StopCause) Descriptor() protoreflect.EnumDescriptor {
+	return file_weir_v1_session_proto_enumTypes[4].Descriptor()
+}
+
+func (StopCause) Type() protoreflect.EnumType {
+	return &file_weir_v1_session_proto_enumTypes[4]
+}
+
+func (x StopCause) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use StopCause.Descriptor instead.
+func (StopCause) EnumDescriptor() ([]byte, []int) {
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{4}
+}
+
 // BarrierAction says what a node must do at a barrier.
 type BarrierAction int32
 
@@ -315,11 +380,11 @@ func (x BarrierAction) String() string {
 }
 
 func (BarrierAction) Descriptor() protoreflect.EnumDescriptor {
-	return file_weir_v1_session_proto_enumTypes[4].Descriptor()
+	return file_weir_v1_session_proto_enumTypes[5].Descriptor()
 }
 
 func (BarrierAction) Type() protoreflect.EnumType {
-	return &file_weir_v1_session_proto_enumTypes[4]
+	return &file_weir_v1_session_proto_enumTypes[5]
 }
 
 func (x BarrierAction) Number() protoreflect.EnumNumber {
@@ -328,7 +393,7 @@ func (x BarrierAction) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use BarrierAction.Descriptor instead.
 func (BarrierAction) EnumDescriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{4}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{5}
 }
 
 // ReportAnswer is the result of one barrier report.
@@ -412,11 +477,11 @@ func (x ReportAnswer) String() string {
 }
 
 func (ReportAnswer) Descriptor() protoreflect.EnumDescriptor {
-	return file_weir_v1_session_proto_enumTypes[5].Descriptor()
+	return file_weir_v1_session_proto_enumTypes[6].Descriptor()
 }
 
 func (ReportAnswer) Type() protoreflect.EnumType {
-	return &file_weir_v1_session_proto_enumTypes[5]
+	return &file_weir_v1_session_proto_enumTypes[6]
 }
 
 func (x ReportAnswer) Number() protoreflect.EnumNumber {
@@ -425,7 +490,7 @@ func (x ReportAnswer) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ReportAnswer.Descriptor instead.
 func (ReportAnswer) EnumDescriptor() ([]byte, []int) {
-	return file_weir_v1_session_proto_rawDescGZIP(), []int{5}
+	return file_weir_v1_session_proto_rawDescGZIP(), []int{6}
 }
 
 // RegisterRequest requests a new incarnation.
@@ -2620,7 +2685,9 @@ type Order struct {
 	Epoch      uint64                 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	Operator   uint64                 `protobuf:"varint,4,opt,name=operator,proto3" json:"operator,omitempty"`
 	// Set for a start and a warm-up.
-	Work          *Work `protobuf:"bytes,5,opt,name=work,proto3" json:"work,omitempty"`
+	Work *Work `protobuf:"bytes,5,opt,name=work,proto3" json:"work,omitempty"`
+	// Set for the stop of a shard. If the cause changes during the stop, the leader sends the order again.
+	StopCause     StopCause `protobuf:"varint,6,opt,name=stop_cause,json=stopCause,proto3,enum=weir.v1.StopCause" json:"stop_cause,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2688,6 +2755,13 @@ func (x *Order) GetWork() *Work {
 		return x.Work
 	}
 	return nil
+}
+
+func (x *Order) GetStopCause() StopCause {
+	if x != nil {
+		return x.StopCause
+	}
+	return StopCause_STOP_CAUSE_UNSPECIFIED
 }
 
 // BarrierOrder tells a node to write or pass one barrier. The leader retransmits it until the state changes.
@@ -3825,7 +3899,7 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\fpredecessors\x18\x15 \x01(\tR\fpredecessors\x12\x18\n" +
 	"\acursors\x18\x16 \x01(\tR\acursors\x12\x14\n" +
 	"\x05notes\x18\x17 \x01(\tR\x05notes\x12/\n" +
-	"\abarrier\x18\x18 \x01(\v2\x15.weir.v1.BarrierOrderR\abarrier\"\xa4\x01\n" +
+	"\abarrier\x18\x18 \x01(\v2\x15.weir.v1.BarrierOrderR\abarrier\"\xd7\x01\n" +
 	"\x05Order\x12&\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x12.weir.v1.OrderKindR\x04kind\x12\x1e\n" +
 	"\n" +
@@ -3833,7 +3907,9 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"dispatcher\x12\x14\n" +
 	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\x12\x1a\n" +
 	"\boperator\x18\x04 \x01(\x04R\boperator\x12!\n" +
-	"\x04work\x18\x05 \x01(\v2\r.weir.v1.WorkR\x04work\"\xb1\x03\n" +
+	"\x04work\x18\x05 \x01(\v2\r.weir.v1.WorkR\x04work\x121\n" +
+	"\n" +
+	"stop_cause\x18\x06 \x01(\x0e2\x12.weir.v1.StopCauseR\tstopCause\"\xb1\x03\n" +
 	"\fBarrierOrder\x12%\n" +
 	"\x03key\x18\x01 \x01(\v2\x13.weir.v1.BarrierKeyR\x03key\x12.\n" +
 	"\x06action\x18\x02 \x01(\x0e2\x16.weir.v1.BarrierActionR\x06action\x12\x1e\n" +
@@ -3925,7 +4001,14 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\x16ORDER_KIND_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10ORDER_KIND_START\x10\x01\x12\x13\n" +
 	"\x0fORDER_KIND_STOP\x10\x02\x12\x16\n" +
-	"\x12ORDER_KIND_WARM_UP\x10\x03*\xca\x01\n" +
+	"\x12ORDER_KIND_WARM_UP\x10\x03*\xa3\x01\n" +
+	"\tStopCause\x12\x1a\n" +
+	"\x16STOP_CAUSE_UNSPECIFIED\x10\x00\x12\x13\n" +
+	"\x0fSTOP_CAUSE_MOVE\x10\x01\x12\x14\n" +
+	"\x10STOP_CAUSE_PAUSE\x10\x02\x12\x13\n" +
+	"\x0fSTOP_CAUSE_PARK\x10\x03\x12\x1c\n" +
+	"\x18STOP_CAUSE_SHARD_REMOVED\x10\x04\x12\x1c\n" +
+	"\x18STOP_CAUSE_GROUP_REMOVED\x10\x05*\xca\x01\n" +
 	"\rBarrierAction\x12\x1e\n" +
 	"\x1aBARRIER_ACTION_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14BARRIER_ACTION_WRITE\x10\x01\x12\x17\n" +
@@ -3969,142 +4052,144 @@ func file_weir_v1_session_proto_rawDescGZIP() []byte {
 	return file_weir_v1_session_proto_rawDescData
 }
 
-var file_weir_v1_session_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
+var file_weir_v1_session_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
 var file_weir_v1_session_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
 var file_weir_v1_session_proto_goTypes = []any{
 	(BarrierSupport)(0),        // 0: weir.v1.BarrierSupport
 	(ReportKind)(0),            // 1: weir.v1.ReportKind
 	(BarrierSaid)(0),           // 2: weir.v1.BarrierSaid
 	(OrderKind)(0),             // 3: weir.v1.OrderKind
-	(BarrierAction)(0),         // 4: weir.v1.BarrierAction
-	(ReportAnswer)(0),          // 5: weir.v1.ReportAnswer
-	(*RegisterRequest)(nil),    // 6: weir.v1.RegisterRequest
-	(*RegisterResponse)(nil),   // 7: weir.v1.RegisterResponse
-	(*PlacementPosition)(nil),  // 8: weir.v1.PlacementPosition
-	(*GoodbyeRequest)(nil),     // 9: weir.v1.GoodbyeRequest
-	(*GoodbyeResponse)(nil),    // 10: weir.v1.GoodbyeResponse
-	(*ReportExitRequest)(nil),  // 11: weir.v1.ReportExitRequest
-	(*ReportExitResponse)(nil), // 12: weir.v1.ReportExitResponse
-	(*Hello)(nil),              // 13: weir.v1.Hello
-	(*Crew)(nil),               // 14: weir.v1.Crew
-	(*Heartbeat)(nil),          // 15: weir.v1.Heartbeat
-	(*Watchers)(nil),           // 16: weir.v1.Watchers
-	(*Traffic)(nil),            // 17: weir.v1.Traffic
-	(*Unreached)(nil),          // 18: weir.v1.Unreached
-	(*PlacementReport)(nil),    // 19: weir.v1.PlacementReport
-	(*Report)(nil),             // 20: weir.v1.Report
-	(*Pair)(nil),               // 21: weir.v1.Pair
-	(*BarrierKey)(nil),         // 22: weir.v1.BarrierKey
-	(*BarrierReport)(nil),      // 23: weir.v1.BarrierReport
-	(*BarrierReports)(nil),     // 24: weir.v1.BarrierReports
-	(*PairList)(nil),           // 25: weir.v1.PairList
-	(*SessionRequest)(nil),     // 26: weir.v1.SessionRequest
-	(*Ack)(nil),                // 27: weir.v1.Ack
-	(*Work)(nil),               // 28: weir.v1.Work
-	(*Order)(nil),              // 29: weir.v1.Order
-	(*BarrierOrder)(nil),       // 30: weir.v1.BarrierOrder
-	(*TableMove)(nil),          // 31: weir.v1.TableMove
-	(*TableTrace)(nil),         // 32: weir.v1.TableTrace
-	(*Orders)(nil),             // 33: weir.v1.Orders
-	(*ReportedPair)(nil),       // 34: weir.v1.ReportedPair
-	(*ReportAck)(nil),          // 35: weir.v1.ReportAck
-	(*BarrierAnswer)(nil),      // 36: weir.v1.BarrierAnswer
-	(*AskBarriers)(nil),        // 37: weir.v1.AskBarriers
-	(*AskList)(nil),            // 38: weir.v1.AskList
-	(*Release)(nil),            // 39: weir.v1.Release
-	(*Close)(nil),              // 40: weir.v1.Close
-	(*SessionResponse)(nil),    // 41: weir.v1.SessionResponse
-	nil,                        // 42: weir.v1.RegisterRequest.LabelsEntry
-	(*RequestHeader)(nil),      // 43: weir.v1.RequestHeader
-	(*ResponseHeader)(nil),     // 44: weir.v1.ResponseHeader
-	(*Position)(nil),           // 45: weir.v1.Position
-	(*Progress)(nil),           // 46: weir.v1.Progress
-	(*ErrorParts)(nil),         // 47: weir.v1.ErrorParts
-	(*BarrierSpec)(nil),        // 48: weir.v1.BarrierSpec
-	(*Span)(nil),               // 49: weir.v1.Span
-	(*TableRef)(nil),           // 50: weir.v1.TableRef
-	(*Arrival)(nil),            // 51: weir.v1.Arrival
+	(StopCause)(0),             // 4: weir.v1.StopCause
+	(BarrierAction)(0),         // 5: weir.v1.BarrierAction
+	(ReportAnswer)(0),          // 6: weir.v1.ReportAnswer
+	(*RegisterRequest)(nil),    // 7: weir.v1.RegisterRequest
+	(*RegisterResponse)(nil),   // 8: weir.v1.RegisterResponse
+	(*PlacementPosition)(nil),  // 9: weir.v1.PlacementPosition
+	(*GoodbyeRequest)(nil),     // 10: weir.v1.GoodbyeRequest
+	(*GoodbyeResponse)(nil),    // 11: weir.v1.GoodbyeResponse
+	(*ReportExitRequest)(nil),  // 12: weir.v1.ReportExitRequest
+	(*ReportExitResponse)(nil), // 13: weir.v1.ReportExitResponse
+	(*Hello)(nil),              // 14: weir.v1.Hello
+	(*Crew)(nil),               // 15: weir.v1.Crew
+	(*Heartbeat)(nil),          // 16: weir.v1.Heartbeat
+	(*Watchers)(nil),           // 17: weir.v1.Watchers
+	(*Traffic)(nil),            // 18: weir.v1.Traffic
+	(*Unreached)(nil),          // 19: weir.v1.Unreached
+	(*PlacementReport)(nil),    // 20: weir.v1.PlacementReport
+	(*Report)(nil),             // 21: weir.v1.Report
+	(*Pair)(nil),               // 22: weir.v1.Pair
+	(*BarrierKey)(nil),         // 23: weir.v1.BarrierKey
+	(*BarrierReport)(nil),      // 24: weir.v1.BarrierReport
+	(*BarrierReports)(nil),     // 25: weir.v1.BarrierReports
+	(*PairList)(nil),           // 26: weir.v1.PairList
+	(*SessionRequest)(nil),     // 27: weir.v1.SessionRequest
+	(*Ack)(nil),                // 28: weir.v1.Ack
+	(*Work)(nil),               // 29: weir.v1.Work
+	(*Order)(nil),              // 30: weir.v1.Order
+	(*BarrierOrder)(nil),       // 31: weir.v1.BarrierOrder
+	(*TableMove)(nil),          // 32: weir.v1.TableMove
+	(*TableTrace)(nil),         // 33: weir.v1.TableTrace
+	(*Orders)(nil),             // 34: weir.v1.Orders
+	(*ReportedPair)(nil),       // 35: weir.v1.ReportedPair
+	(*ReportAck)(nil),          // 36: weir.v1.ReportAck
+	(*BarrierAnswer)(nil),      // 37: weir.v1.BarrierAnswer
+	(*AskBarriers)(nil),        // 38: weir.v1.AskBarriers
+	(*AskList)(nil),            // 39: weir.v1.AskList
+	(*Release)(nil),            // 40: weir.v1.Release
+	(*Close)(nil),              // 41: weir.v1.Close
+	(*SessionResponse)(nil),    // 42: weir.v1.SessionResponse
+	nil,                        // 43: weir.v1.RegisterRequest.LabelsEntry
+	(*RequestHeader)(nil),      // 44: weir.v1.RequestHeader
+	(*ResponseHeader)(nil),     // 45: weir.v1.ResponseHeader
+	(*Position)(nil),           // 46: weir.v1.Position
+	(*Progress)(nil),           // 47: weir.v1.Progress
+	(*ErrorParts)(nil),         // 48: weir.v1.ErrorParts
+	(*BarrierSpec)(nil),        // 49: weir.v1.BarrierSpec
+	(*Span)(nil),               // 50: weir.v1.Span
+	(*TableRef)(nil),           // 51: weir.v1.TableRef
+	(*Arrival)(nil),            // 52: weir.v1.Arrival
 }
 var file_weir_v1_session_proto_depIdxs = []int32{
-	43, // 0: weir.v1.RegisterRequest.header:type_name -> weir.v1.RequestHeader
-	42, // 1: weir.v1.RegisterRequest.labels:type_name -> weir.v1.RegisterRequest.LabelsEntry
+	44, // 0: weir.v1.RegisterRequest.header:type_name -> weir.v1.RequestHeader
+	43, // 1: weir.v1.RegisterRequest.labels:type_name -> weir.v1.RegisterRequest.LabelsEntry
 	0,  // 2: weir.v1.RegisterRequest.barriers:type_name -> weir.v1.BarrierSupport
-	44, // 3: weir.v1.RegisterResponse.header:type_name -> weir.v1.ResponseHeader
-	45, // 4: weir.v1.PlacementPosition.position:type_name -> weir.v1.Position
-	43, // 5: weir.v1.GoodbyeRequest.header:type_name -> weir.v1.RequestHeader
-	8,  // 6: weir.v1.GoodbyeRequest.stopped:type_name -> weir.v1.PlacementPosition
-	44, // 7: weir.v1.GoodbyeResponse.header:type_name -> weir.v1.ResponseHeader
-	43, // 8: weir.v1.ReportExitRequest.header:type_name -> weir.v1.RequestHeader
-	44, // 9: weir.v1.ReportExitResponse.header:type_name -> weir.v1.ResponseHeader
-	45, // 10: weir.v1.Crew.minimum:type_name -> weir.v1.Position
-	46, // 11: weir.v1.Heartbeat.progress:type_name -> weir.v1.Progress
-	14, // 12: weir.v1.Heartbeat.crews:type_name -> weir.v1.Crew
-	17, // 13: weir.v1.Heartbeat.traffic:type_name -> weir.v1.Traffic
-	16, // 14: weir.v1.Heartbeat.watchers:type_name -> weir.v1.Watchers
-	18, // 15: weir.v1.Traffic.unreached:type_name -> weir.v1.Unreached
-	8,  // 16: weir.v1.PlacementReport.placement:type_name -> weir.v1.PlacementPosition
+	45, // 3: weir.v1.RegisterResponse.header:type_name -> weir.v1.ResponseHeader
+	46, // 4: weir.v1.PlacementPosition.position:type_name -> weir.v1.Position
+	44, // 5: weir.v1.GoodbyeRequest.header:type_name -> weir.v1.RequestHeader
+	9,  // 6: weir.v1.GoodbyeRequest.stopped:type_name -> weir.v1.PlacementPosition
+	45, // 7: weir.v1.GoodbyeResponse.header:type_name -> weir.v1.ResponseHeader
+	44, // 8: weir.v1.ReportExitRequest.header:type_name -> weir.v1.RequestHeader
+	45, // 9: weir.v1.ReportExitResponse.header:type_name -> weir.v1.ResponseHeader
+	46, // 10: weir.v1.Crew.minimum:type_name -> weir.v1.Position
+	47, // 11: weir.v1.Heartbeat.progress:type_name -> weir.v1.Progress
+	15, // 12: weir.v1.Heartbeat.crews:type_name -> weir.v1.Crew
+	18, // 13: weir.v1.Heartbeat.traffic:type_name -> weir.v1.Traffic
+	17, // 14: weir.v1.Heartbeat.watchers:type_name -> weir.v1.Watchers
+	19, // 15: weir.v1.Traffic.unreached:type_name -> weir.v1.Unreached
+	9,  // 16: weir.v1.PlacementReport.placement:type_name -> weir.v1.PlacementPosition
 	1,  // 17: weir.v1.PlacementReport.what:type_name -> weir.v1.ReportKind
-	47, // 18: weir.v1.PlacementReport.parts:type_name -> weir.v1.ErrorParts
-	19, // 19: weir.v1.Report.reports:type_name -> weir.v1.PlacementReport
-	45, // 20: weir.v1.BarrierKey.at:type_name -> weir.v1.Position
-	22, // 21: weir.v1.BarrierReport.key:type_name -> weir.v1.BarrierKey
+	48, // 18: weir.v1.PlacementReport.parts:type_name -> weir.v1.ErrorParts
+	20, // 19: weir.v1.Report.reports:type_name -> weir.v1.PlacementReport
+	46, // 20: weir.v1.BarrierKey.at:type_name -> weir.v1.Position
+	23, // 21: weir.v1.BarrierReport.key:type_name -> weir.v1.BarrierKey
 	2,  // 22: weir.v1.BarrierReport.what:type_name -> weir.v1.BarrierSaid
-	21, // 23: weir.v1.BarrierReport.pairs:type_name -> weir.v1.Pair
-	45, // 24: weir.v1.BarrierReport.earlier:type_name -> weir.v1.Position
-	48, // 25: weir.v1.BarrierReport.spec:type_name -> weir.v1.BarrierSpec
-	32, // 26: weir.v1.BarrierReport.traces:type_name -> weir.v1.TableTrace
-	23, // 27: weir.v1.BarrierReports.reports:type_name -> weir.v1.BarrierReport
-	21, // 28: weir.v1.PairList.pairs:type_name -> weir.v1.Pair
-	13, // 29: weir.v1.SessionRequest.hello:type_name -> weir.v1.Hello
-	15, // 30: weir.v1.SessionRequest.heartbeat:type_name -> weir.v1.Heartbeat
-	20, // 31: weir.v1.SessionRequest.report:type_name -> weir.v1.Report
-	25, // 32: weir.v1.SessionRequest.list:type_name -> weir.v1.PairList
-	24, // 33: weir.v1.SessionRequest.barrier_reports:type_name -> weir.v1.BarrierReports
-	49, // 34: weir.v1.Work.span:type_name -> weir.v1.Span
-	45, // 35: weir.v1.Work.start:type_name -> weir.v1.Position
-	45, // 36: weir.v1.Work.sync_point_after:type_name -> weir.v1.Position
-	45, // 37: weir.v1.Work.origin:type_name -> weir.v1.Position
-	30, // 38: weir.v1.Work.barrier:type_name -> weir.v1.BarrierOrder
+	22, // 23: weir.v1.BarrierReport.pairs:type_name -> weir.v1.Pair
+	46, // 24: weir.v1.BarrierReport.earlier:type_name -> weir.v1.Position
+	49, // 25: weir.v1.BarrierReport.spec:type_name -> weir.v1.BarrierSpec
+	33, // 26: weir.v1.BarrierReport.traces:type_name -> weir.v1.TableTrace
+	24, // 27: weir.v1.BarrierReports.reports:type_name -> weir.v1.BarrierReport
+	22, // 28: weir.v1.PairList.pairs:type_name -> weir.v1.Pair
+	14, // 29: weir.v1.SessionRequest.hello:type_name -> weir.v1.Hello
+	16, // 30: weir.v1.SessionRequest.heartbeat:type_name -> weir.v1.Heartbeat
+	21, // 31: weir.v1.SessionRequest.report:type_name -> weir.v1.Report
+	26, // 32: weir.v1.SessionRequest.list:type_name -> weir.v1.PairList
+	25, // 33: weir.v1.SessionRequest.barrier_reports:type_name -> weir.v1.BarrierReports
+	50, // 34: weir.v1.Work.span:type_name -> weir.v1.Span
+	46, // 35: weir.v1.Work.start:type_name -> weir.v1.Position
+	46, // 36: weir.v1.Work.sync_point_after:type_name -> weir.v1.Position
+	46, // 37: weir.v1.Work.origin:type_name -> weir.v1.Position
+	31, // 38: weir.v1.Work.barrier:type_name -> weir.v1.BarrierOrder
 	3,  // 39: weir.v1.Order.kind:type_name -> weir.v1.OrderKind
-	28, // 40: weir.v1.Order.work:type_name -> weir.v1.Work
-	22, // 41: weir.v1.BarrierOrder.key:type_name -> weir.v1.BarrierKey
-	4,  // 42: weir.v1.BarrierOrder.action:type_name -> weir.v1.BarrierAction
-	21, // 43: weir.v1.BarrierOrder.pairs:type_name -> weir.v1.Pair
-	50, // 44: weir.v1.BarrierOrder.tables:type_name -> weir.v1.TableRef
-	50, // 45: weir.v1.BarrierOrder.spared:type_name -> weir.v1.TableRef
-	31, // 46: weir.v1.BarrierOrder.moves:type_name -> weir.v1.TableMove
-	51, // 47: weir.v1.BarrierOrder.arrivals:type_name -> weir.v1.Arrival
-	50, // 48: weir.v1.TableMove.from:type_name -> weir.v1.TableRef
-	50, // 49: weir.v1.TableMove.to:type_name -> weir.v1.TableRef
-	29, // 50: weir.v1.Orders.orders:type_name -> weir.v1.Order
-	30, // 51: weir.v1.Orders.barriers:type_name -> weir.v1.BarrierOrder
-	21, // 52: weir.v1.ReportedPair.pair:type_name -> weir.v1.Pair
-	1,  // 53: weir.v1.ReportedPair.what:type_name -> weir.v1.ReportKind
-	34, // 54: weir.v1.ReportAck.pairs:type_name -> weir.v1.ReportedPair
-	5,  // 55: weir.v1.BarrierAnswer.answers:type_name -> weir.v1.ReportAnswer
-	22, // 56: weir.v1.AskBarriers.key:type_name -> weir.v1.BarrierKey
-	45, // 57: weir.v1.Release.watermark:type_name -> weir.v1.Position
-	27, // 58: weir.v1.SessionResponse.ack:type_name -> weir.v1.Ack
-	33, // 59: weir.v1.SessionResponse.orders:type_name -> weir.v1.Orders
-	35, // 60: weir.v1.SessionResponse.report_ack:type_name -> weir.v1.ReportAck
-	38, // 61: weir.v1.SessionResponse.ask_list:type_name -> weir.v1.AskList
-	40, // 62: weir.v1.SessionResponse.close:type_name -> weir.v1.Close
-	36, // 63: weir.v1.SessionResponse.barrier_answer:type_name -> weir.v1.BarrierAnswer
-	37, // 64: weir.v1.SessionResponse.ask_barriers:type_name -> weir.v1.AskBarriers
-	39, // 65: weir.v1.SessionResponse.release:type_name -> weir.v1.Release
-	6,  // 66: weir.v1.NodeSession.Register:input_type -> weir.v1.RegisterRequest
-	9,  // 67: weir.v1.NodeSession.Goodbye:input_type -> weir.v1.GoodbyeRequest
-	11, // 68: weir.v1.NodeSession.ReportExit:input_type -> weir.v1.ReportExitRequest
-	26, // 69: weir.v1.NodeSession.Session:input_type -> weir.v1.SessionRequest
-	7,  // 70: weir.v1.NodeSession.Register:output_type -> weir.v1.RegisterResponse
-	10, // 71: weir.v1.NodeSession.Goodbye:output_type -> weir.v1.GoodbyeResponse
-	12, // 72: weir.v1.NodeSession.ReportExit:output_type -> weir.v1.ReportExitResponse
-	41, // 73: weir.v1.NodeSession.Session:output_type -> weir.v1.SessionResponse
-	70, // [70:74] is the sub-list for method output_type
-	66, // [66:70] is the sub-list for method input_type
-	66, // [66:66] is the sub-list for extension type_name
-	66, // [66:66] is the sub-list for extension extendee
-	0,  // [0:66] is the sub-list for field type_name
+	29, // 40: weir.v1.Order.work:type_name -> weir.v1.Work
+	4,  // 41: weir.v1.Order.stop_cause:type_name -> weir.v1.StopCause
+	23, // 42: weir.v1.BarrierOrder.key:type_name -> weir.v1.BarrierKey
+	5,  // 43: weir.v1.BarrierOrder.action:type_name -> weir.v1.BarrierAction
+	22, // 44: weir.v1.BarrierOrder.pairs:type_name -> weir.v1.Pair
+	51, // 45: weir.v1.BarrierOrder.tables:type_name -> weir.v1.TableRef
+	51, // 46: weir.v1.BarrierOrder.spared:type_name -> weir.v1.TableRef
+	32, // 47: weir.v1.BarrierOrder.moves:type_name -> weir.v1.TableMove
+	52, // 48: weir.v1.BarrierOrder.arrivals:type_name -> weir.v1.Arrival
+	51, // 49: weir.v1.TableMove.from:type_name -> weir.v1.TableRef
+	51, // 50: weir.v1.TableMove.to:type_name -> weir.v1.TableRef
+	30, // 51: weir.v1.Orders.orders:type_name -> weir.v1.Order
+	31, // 52: weir.v1.Orders.barriers:type_name -> weir.v1.BarrierOrder
+	22, // 53: weir.v1.ReportedPair.pair:type_name -> weir.v1.Pair
+	1,  // 54: weir.v1.ReportedPair.what:type_name -> weir.v1.ReportKind
+	35, // 55: weir.v1.ReportAck.pairs:type_name -> weir.v1.ReportedPair
+	6,  // 56: weir.v1.BarrierAnswer.answers:type_name -> weir.v1.ReportAnswer
+	23, // 57: weir.v1.AskBarriers.key:type_name -> weir.v1.BarrierKey
+	46, // 58: weir.v1.Release.watermark:type_name -> weir.v1.Position
+	28, // 59: weir.v1.SessionResponse.ack:type_name -> weir.v1.Ack
+	34, // 60: weir.v1.SessionResponse.orders:type_name -> weir.v1.Orders
+	36, // 61: weir.v1.SessionResponse.report_ack:type_name -> weir.v1.ReportAck
+	39, // 62: weir.v1.SessionResponse.ask_list:type_name -> weir.v1.AskList
+	41, // 63: weir.v1.SessionResponse.close:type_name -> weir.v1.Close
+	37, // 64: weir.v1.SessionResponse.barrier_answer:type_name -> weir.v1.BarrierAnswer
+	38, // 65: weir.v1.SessionResponse.ask_barriers:type_name -> weir.v1.AskBarriers
+	40, // 66: weir.v1.SessionResponse.release:type_name -> weir.v1.Release
+	7,  // 67: weir.v1.NodeSession.Register:input_type -> weir.v1.RegisterRequest
+	10, // 68: weir.v1.NodeSession.Goodbye:input_type -> weir.v1.GoodbyeRequest
+	12, // 69: weir.v1.NodeSession.ReportExit:input_type -> weir.v1.ReportExitRequest
+	27, // 70: weir.v1.NodeSession.Session:input_type -> weir.v1.SessionRequest
+	8,  // 71: weir.v1.NodeSession.Register:output_type -> weir.v1.RegisterResponse
+	11, // 72: weir.v1.NodeSession.Goodbye:output_type -> weir.v1.GoodbyeResponse
+	13, // 73: weir.v1.NodeSession.ReportExit:output_type -> weir.v1.ReportExitResponse
+	42, // 74: weir.v1.NodeSession.Session:output_type -> weir.v1.SessionResponse
+	71, // [71:75] is the sub-list for method output_type
+	67, // [67:71] is the sub-list for method input_type
+	67, // [67:67] is the sub-list for extension type_name
+	67, // [67:67] is the sub-list for extension extendee
+	0,  // [0:67] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_session_proto_init() }
@@ -4138,7 +4223,7 @@ func file_weir_v1_session_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_session_proto_rawDesc), len(file_weir_v1_session_proto_rawDesc)),
-			NumEnums:      6,
+			NumEnums:      7,
 			NumMessages:   37,
 			NumExtensions: 0,
 			NumServices:   1,

@@ -81,3 +81,41 @@ func TestGoldenRowsOfGroupBarriers(t *testing.T) {
 		"arrivals 020202020889808080800a013001023230",
 	}, got)
 }
+
+// Pins the encoding of the fields that level 8 adds to the older commands of groups, and to a group's row.
+func TestGoldenFieldsOfParkingAndTolerance(t *testing.T) {
+	tolerance := fsm.Tolerance{Set: true, Shards: 5}
+	var got []string
+	for _, cmd := range []fsm.Command{
+		&fsm.CreateGroup{Name: "g", Count: 1, Tolerance: tolerance},
+		&fsm.UpdateGroup{Name: "g", Tolerance: fsm.Tolerance{Set: true}},
+		&fsm.ChangeShards{Group: "g", Remove: []string{"a"}, SeenIndex: 7},
+		&fsm.PauseGroup{Name: "g", SeenIndex: 7},
+		&fsm.ResumeGroup{Name: "g", Failed: true, SeenIndex: 7},
+	} {
+		raw, err := logcodec.AppendEntry(nil, []fsm.Proposal{{Term: 3, Level: fsm.Level8, Command: cmd}})
+		require.NoError(t, err)
+		e, err := logcodec.DecodeEntry(9, 3, raw)
+		require.NoError(t, err)
+		require.Equal(t, cmd, e.Proposals[0].Command)
+		got = append(got, cmd.Kind().String()+" "+hex.EncodeToString(raw))
+	}
+	l := &levelLog{t: t, level: fsm.Level8, state: goldenState(t)}
+	l.apply(fsm.Level1, &fsm.AnnounceServer{Server: "s1", Address: "127.0.0.1:1", HighestLevel: fsm.Level8})
+	l.apply(fsm.Level1, &fsm.SetFeatureLevel{Level: fsm.Level8})
+	l.apply(fsm.Level8, &fsm.CreateGroup{Name: "tolerant", Tolerance: tolerance})
+	for section, raw := range l.state.View().Rows() {
+		if section == fsm.SectionChangefeeds && bytes.Contains(raw, []byte("tolerant")) {
+			got = append(got, section.String()+" "+hex.EncodeToString(raw))
+		}
+	}
+	require.Equal(t, []string{
+		"create-group 02012f12030800000000000001670100000000000105",
+		"update-group 0201311003080000000000000167000000000100",
+		"change-shards 0201301003080000000000000167000101610007",
+		"pause-group 0201320b0308000000000000016707",
+		"resume-group 0201330d03080000000000000167000107",
+		"changefeeds 0208746f6c6572616e7401000001000000021200000000000000000000001206676f6c64656e" +
+			"0000000000000000000000000000000200000000000000000000000000000000000000000000000000000105",
+	}, got)
+}

@@ -138,8 +138,10 @@ func TestGoldenEntriesOfLevel4(t *testing.T) {
 		cmd, _ := fsm.NewCommand(kind)
 		n := uint64(kind) * 100
 		fill(reflect.ValueOf(cmd).Elem(), &n)
-		if limit := reflect.ValueOf(cmd).Elem().FieldByName("MaxPerWorker"); limit.IsValid() { // added by level 5
-			limit.SetZero()
+		for _, later := range []string{"MaxPerWorker", "Tolerance", "SeenIndex", "Failed"} { // added by levels 5 and 8
+			if field := reflect.ValueOf(cmd).Elem().FieldByName(later); field.IsValid() && (later != "Failed" || kind == fsm.KindResumeGroup) {
+				field.SetZero()
+			}
 		}
 		raw, err := logcodec.AppendEntry(nil, []fsm.Proposal{{Term: 3, Level: fsm.Level4, Command: cmd}})
 		require.NoError(t, err)

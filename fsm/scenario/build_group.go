@@ -6,29 +6,39 @@ func buildCreateGroup(a *args) fsm.Command {
 	shards, _ := a.list("shards")
 	return &fsm.CreateGroup{
 		Name: a.word("a group"), Count: uint32(a.number("count", 0, 32)), Shards: shards, Placement: a.placementRules(),
-		MaxPerWorker: uint32(a.number("max-per-worker", 0, 32)), Protected: a.boolean("protected", false),
+		MaxPerWorker: uint32(a.number("max-per-worker", 0, 32)), Protected: a.boolean("protected", false), Tolerance: a.tolerance(),
 	}
+}
+
+func (a *args) tolerance() fsm.Tolerance {
+	const unset = 1 << 32
+	if shards := a.number("max-failing", unset, 32); shards != unset {
+		return fsm.Tolerance{Set: true, Shards: uint32(shards)}
+	}
+	return fsm.Tolerance{}
 }
 
 func buildChangeShards(a *args) fsm.Command {
 	added, _ := a.list("add")
 	removed, _ := a.list("remove")
 	parked, _ := a.list("park")
-	return &fsm.ChangeShards{Group: a.word("a group"), Add: added, Remove: removed, Park: parked}
+	return &fsm.ChangeShards{Group: a.word("a group"), Add: added, Remove: removed, Park: parked, SeenIndex: a.number("seen", 0, 64)}
 }
 
 func buildUpdateGroup(a *args) fsm.Command {
 	return &fsm.UpdateGroup{
 		Name: a.word("a group"), Placement: a.placementRules(), MaxPerWorker: uint32(a.number("max-per-worker", 0, 32)),
-		Protected: a.boolean("protected", false),
+		Protected: a.boolean("protected", false), Tolerance: a.tolerance(),
 	}
 }
 
-func buildPauseGroup(a *args) fsm.Command { return &fsm.PauseGroup{Name: a.word("a group")} }
+func buildPauseGroup(a *args) fsm.Command {
+	return &fsm.PauseGroup{Name: a.word("a group"), SeenIndex: a.number("seen", 0, 64)}
+}
 
 func buildResumeGroup(a *args) fsm.Command {
 	shards, _ := a.list("shards")
-	return &fsm.ResumeGroup{Name: a.word("a group"), Shards: shards}
+	return &fsm.ResumeGroup{Name: a.word("a group"), Shards: shards, Failed: a.boolean("failed", false), SeenIndex: a.number("seen", 0, 64)}
 }
 
 func buildRemoveGroup(a *args) fsm.Command { return &fsm.RemoveGroup{Name: a.word("a group")} }

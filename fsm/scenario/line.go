@@ -124,6 +124,7 @@ func abortLine(op fsm.Operator) string {
 func orderLine(fm formatter, o fsm.Order) string {
 	line := fields{o.Kind.String(), formatDispatcher(o.Dispatcher)}
 	line.add("epoch=%s op=%s", fm.epoch(o.Epoch), fm.operator(o.Operator))
+	line.addIf(o.Cause > fsm.StopMove, "cause=%s", o.Cause)
 	if o.Kind != fsm.OrderStop {
 		w := o.Work
 		if w.Group != "" {

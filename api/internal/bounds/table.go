@@ -69,6 +69,7 @@ func limits() map[string]Limit {
 	set(Limit{Bytes: keyBytes, Count: tableList}, `TableSpec.split_keys TableSpec.split_at`)
 	set(Limit{Bytes: nameBytes, Count: shardList}, `.shards ChangeShardsRequest.add ChangeShardsRequest.remove ChangeShardsRequest.park
 		PollTasksRequest.running .operators Heartbeat.progress Report.reports BarrierReports.reports`)
+	set(Limit{Bytes: nameBytes, Count: tableList}, `SetShardsRequest.shards`)
 	set(Limit{Bytes: lineBytes, Count: tableList}, `.tables .exclude TablePatterns.include BarrierReport.traces BarrierSpec.drop BarrierSpec.add BarrierSpec.rename
 		Leftovers.replicas Leftovers.metadata SourceStatus.findings SourceTable.columns SourceTable.key_columns SourceTable.key_types
 		SourceTable.children TableVerification.differences TaskFailure.problems TaskResult.source_tables TaskResult.slots TaskResult.warnings

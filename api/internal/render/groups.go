@@ -21,6 +21,10 @@ func Group(g fsm.Changefeed) *weirv1.Group {
 	out := &weirv1.Group{
 		Id: uint64(g.ID), Name: g.Name, Status: status, Count: g.ShardCount(), Placement: placementRules(g.Placement), CreatedAt: g.CreatedAt,
 		MaxShardsPerWorker: g.MaxPerWorker, Resized: g.IsResized(), ResizeLeft: g.Resizing.Left, Protected: g.Protected,
+		StatusAt: g.StatusAt,
+	}
+	if g.Tolerance.Set {
+		out.MaxFailingShards = &g.Tolerance.Shards
 	}
 	if a := g.Resizing.Auto; a != (fsm.AutoResize{}) {
 		out.AutoResize = &weirv1.AutoResize{MinCount: a.MinCount, MaxCount: a.MaxCount, SplitLoad: a.SplitRate, MergeLoad: a.MergeRate}
@@ -41,7 +45,7 @@ func Shard(view *fsm.View, t fsm.Table, d fsm.Dispatcher) *weirv1.Shard {
 	shard := &weirv1.Shard{
 		Name: t.Name, Dispatcher: uint64(d.ID), Phase: weirv1.Phase(d.Phase), Node: string(node.Name), Token: uint64(d.Epoch),
 		Failures: d.Failures, Parked: t.IsParked(), PinnedNode: string(pinned), Count: countOf(view, &t),
-		Predecessors: string(t.Descent.Predecessors), Cursors: string(t.Cursors),
+		Predecessors: string(t.Descent.Predecessors), Cursors: string(t.Cursors), ParkedAt: t.Parked.At,
 	}
 	SetProblem(shard, reason, detail)
 	return shard

@@ -48,7 +48,8 @@ var catalog = []section{
 		{"SAME_NODE NODE_DRAINING", "The destination is the owner, or is draining.", "Choose another node."},
 		{"DISPATCHER_PINNED", "A pin allows the dispatcher only on one node.", "Run `weir dispatcher unpin`, or start that node."},
 		{"UNKNOWN_GROUP UNKNOWN_SHARD", "No group or shard has that name.", "List them with `weir group list` or `weir group shards`."},
-		{"GROUP_EXISTS", "A group has that name.", "Choose another name, or remove the group first."},
+		{"GROUP_EXISTS", "A group has that name.", "Change it with `weir group update` or `weir group apply`, or choose another name."},
+		{"GROUP_CHANGED", "The group or a shard has changed since the state on which the request was based.", "Check it, and decide again."},
 		{"GROUP_PAUSED", "The group is paused.", "Run `weir group resume`."},
 		{"GROUP_PROTECTED", "The group is protected from removal.", "If it is the right group, run `weir group update GROUP --no-protect`."},
 		{"BARRIER_OPEN", "The group has another barrier open.", "Wait for that one, or cancel it."},
@@ -71,8 +72,8 @@ var catalog = []section{
 		{"BARRIER_BLOCKED", "A shard has found a barrier in its stream, and cannot open it.", "See what is in the way with `weir group get`."},
 		{"NOT_CONFIRMED", "The command would stop live work, and its question was not answered with yes.", "Answer yes, or add `--yes`."},
 		{"GROUP_REMOVING", "The group is being removed.", "Wait until its last shard has stopped."},
-		{"SHARD_PARKED", "A worker has reported a fatal error for the shard, or a user has parked it.", "Fix the cause, then run `weir group resume`."},
-		{"PARKED_ON_REQUEST", "A user has stopped the shard with `weir group park`.", "Run `weir group resume` when it should run again."},
+		{"SHARD_PARKED", "A worker has reported a fatal error for the shard, or a user has parked it.", "Fix the cause, then run `weir group resume GROUP SHARD`."},
+		{"PARKED_ON_REQUEST", "A user has stopped the shard with `weir group park`.", "Run `weir group resume GROUP SHARD` when it should run again."},
 		{"SHARD_DISPATCHER", "The commands for dispatchers cannot split, merge or remove a shard.", "Use `weir group split`, `merge` or `drop`."},
 		{
 			"RESIZE_UNSUPPORTED GROUP_RESIZED", "A worker or a router has not declared that it supports resizing.",
@@ -489,7 +490,7 @@ var catalog = []section{
 		},
 		{"SHARD_FAILING", "A shard keeps failing, and is retried every few seconds.", "Fix the error that `weir group shards` shows."},
 		{"SHARD_RESTARTING", "A shard runs, but has failed repeatedly or with most others.", "Retry transient errors inside the handler, or fix their cause."},
-		{"SHARD_ISOLATED", "A shard kills its workers, and is retried on a worker of its own.", "Fix the crash, and run `weir group resume`."},
+		{"SHARD_ISOLATED", "A shard kills its workers, and is retried on a worker of its own.", "Fix the crash, and run `weir group resume GROUP SHARD`."},
 		{
 			"WARM_UP_FAILING WARM_UP_FAILED WARM_UP_TIMED_OUT WARM_UP_CRASHED",
 			"A warm-up has failed, timed out or lost its worker, so the move or resize is postponed.", "Fix the cause, or raise the timeout of the warm-up.",
@@ -642,13 +643,13 @@ var catalog = []section{
 		{
 			"SHARD_CURSOR_LOST",
 			"The database no longer has a cursor that the shard has used, so starting it would handle events again. The shard is parked.",
-			"Restore the table `weir_shard_cursor`, or [start again on purpose](shards/cursors.md#if-the-cursor-is-lost). Then run `weir group resume`.",
+			"Restore the table `weir_shard_cursor`, or [start again on purpose](shards/cursors.md#if-the-cursor-is-lost). Then run `weir group resume --failed`.",
 		},
 		{
 			"SHARD_TABLE_REPLACED",
 			"One of Weir's tables has vanished beside a running shard, as in a [restore](shards/sql-administration.md#restore-move-or-fail-over). " +
 				"The shard is parked.",
-			"Once the database is complete again, run `weir group resume`.",
+			"Once the database is complete again, run `weir group resume --failed`.",
 		},
 		{
 			"SHARD_CURSOR_MISUSED",

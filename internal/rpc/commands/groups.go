@@ -1,25 +1,23 @@
 package commands
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/rpc/apierror"
 )
 
 // groupCommandOf is [Of] for the requests about groups. It passes any other request on to nodeCommandOf.
 func groupCommandOf(view *fsm.View, req Request) (fsm.Command, error) {
 	switch r := req.(type) {
 	case *weirv1.CreateGroupRequest:
-		rules, err := placementRules("placement", r.GetPlacement())
-		return &fsm.CreateGroup{
-			Name: r.GetName(), Count: r.GetCount(), Shards: r.GetShards(), MaxPerWorker: r.GetMaxShardsPerWorker(), Placement: rules,
-			Protected: r.GetProtected(),
-		}, err
+		return createGroup(view, r)
 	case *weirv1.UpdateGroupRequest:
 		return updateGroup(view, r)
 	case *weirv1.ChangeShardsRequest:
-		return &fsm.ChangeShards{Group: r.GetGroup(), Add: r.GetAdd(), Remove: r.GetRemove(), Park: r.GetPark()}, nil
+		return &fsm.ChangeShards{Group: r.GetGroup(), Add: r.GetAdd(), Remove: r.GetRemove(), Park: r.GetPark(), SeenIndex: seenIndex(view, r)}, nil
 	case *weirv1.ResizeGroupRequest:
 		auto := r.GetAutoResize()
 		return &fsm.ResizeGroup{Name: r.GetName(), Count: r.GetCount(), Auto: fsm.AutoResize{
@@ -32,9 +30,10 @@ func groupCommandOf(view *fsm.View, req Request) (fsm.Command, error) {
 		}
 		return reshard, nil
 	case *weirv1.PauseGroupRequest:
-		return &fsm.PauseGroup{Name: r.GetName()}, nil
+		return &fsm.PauseGroup{Name: r.GetName(), SeenIndex: seenIndex(view, r)}, nil
 	case *weirv1.ResumeGroupRequest:
-		return &fsm.ResumeGroup{Name: r.GetName(), Shards: r.GetShards()}, nil
+		resume := &fsm.ResumeGroup{Name: r.GetName(), Shards: r.GetShards(), Failed: r.GetFailed(), SeenIndex: seenIndex(view, r)}
+		return resume, checkLevel8(view, resume.Failed)
 	case *weirv1.RemoveGroupRequest:
 		return &fsm.RemoveGroup{Name: r.GetName()}, nil
 	case *weirv1.RequestBarrierRequest:
@@ -46,13 +45,52 @@ func groupCommandOf(view *fsm.View, req Request) (fsm.Command, error) {
 	}
 }
 
+// checkLevel8 rejects a command that uses a field which an older server could not decode.
+func checkLevel8(view *fsm.View, usesField bool) error {
+	if v := view.RequireLevel(fsm.Level8); usesField && !v.OK() {
+		return &apierror.RejectedError{Verdict: v}
+	}
+	return nil
+}
+
+// seenIndex omits the index below level 8. The console always sends one, and must keep working during an upgrade.
+func seenIndex(view *fsm.View, req interface{ GetSeenIndex() uint64 }) uint64 {
+	if !view.RequireLevel(fsm.Level8).OK() {
+		return 0
+	}
+	return req.GetSeenIndex()
+}
+
+func toleranceOf(maxFailing *uint32) fsm.Tolerance {
+	if maxFailing == nil {
+		return fsm.Tolerance{}
+	}
+	return fsm.Tolerance{Set: true, Shards: *maxFailing}
+}
+
+func createGroup(view *fsm.View, req *weirv1.CreateGroupRequest) (fsm.Command, error) {
+	rules, err := placementRules("placement", req.GetPlacement())
+	create := &fsm.CreateGroup{
+		Name: req.GetName(), Count: req.GetCount(), Shards: req.GetShards(), MaxPerWorker: req.GetMaxShardsPerWorker(), Placement: rules,
+		Protected: req.GetProtected(), Tolerance: toleranceOf(req.MaxFailingShards),
+	}
+	return create, cmp.Or(err, checkLevel8(view, create.Tolerance.Set))
+}
+
 // updateGroup keeps the settings that a request leaves alone, because the command replaces them all. A client of an earlier release
 // does not know the later settings, and must not remove them.
 func updateGroup(view *fsm.View, req *weirv1.UpdateGroupRequest) (_ fsm.Command, err error) {
 	group, _ := view.Group(req.GetName())
-	update := &fsm.UpdateGroup{Name: req.GetName(), Placement: group.Placement, MaxPerWorker: group.MaxPerWorker, Protected: group.Protected}
+	update := &fsm.UpdateGroup{
+		Name: req.GetName(), Placement: group.Placement, MaxPerWorker: group.MaxPerWorker, Protected: group.Protected, Tolerance: group.Tolerance,
+	}
 	named := req.GetUpdateFields()
-	rules := slices.DeleteFunc(slices.Clone(named), func(field string) bool { return field == "max_shards_per_worker" || field == "protected" })
+	rules := slices.DeleteFunc(slices.Clone(named), func(field string) bool {
+		return field == "max_shards_per_worker" || field == "protected" || field == "max_failing_shards"
+	})
+	if slices.Contains(named, "max_failing_shards") || (len(named) == 0 && req.MaxFailingShards != nil) {
+		update.Tolerance = toleranceOf(req.MaxFailingShards)
+	}
 	if slices.Contains(named, "protected") || (len(named) == 0 && req.GetProtected()) {
 		update.Protected = req.GetProtected()
 	}
@@ -62,5 +100,5 @@ func updateGroup(view *fsm.View, req *weirv1.UpdateGroupRequest) (_ fsm.Command,
 	if len(rules) > 0 || len(named) == 0 {
 		update.Placement, err = mergedRules(group.Placement, "placement", req.GetPlacement(), rules)
 	}
-	return update, err
+	return update, cmp.Or(err, checkLevel8(view, update.Tolerance.Set))
 }

@@ -100,6 +100,7 @@ func toOrders(o *weirv1.Orders) (*session.Orders, error) {
 func fromOrder(o fsm.Order) *weirv1.Order {
 	out := &weirv1.Order{
 		Kind: weirv1.OrderKind(o.Kind), Dispatcher: uint64(o.Dispatcher), Epoch: uint64(o.Epoch), Operator: uint64(o.Operator),
+		StopCause: weirv1.StopCause(o.Cause),
 	}
 	if o.Kind != fsm.OrderStop {
 		w := &o.Work
@@ -125,6 +126,9 @@ func toOrder(o *weirv1.Order) (fsm.Order, error) {
 	switch o.GetKind() {
 	case weirv1.OrderKind_ORDER_KIND_STOP:
 		out.Kind = fsm.OrderStop
+		if cause := o.GetStopCause(); cause > 0 && cause <= weirv1.StopCause_STOP_CAUSE_GROUP_REMOVED { // an unknown cause must not prevent the stop
+			out.Cause = fsm.StopCause(cause)
+		}
 		return out, nil
 	case weirv1.OrderKind_ORDER_KIND_START:
 		out.Kind = fsm.OrderStart

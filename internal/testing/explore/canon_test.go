@@ -49,6 +49,7 @@ func TestEveryFieldOfEveryRowIsDecidedOn(t *testing.T) {
 			"LagThresholdMS": shown,
 			"MaxPerWorker":   constant, // no world has a limit
 			"Protected":      constant, // or protects a group
+			"Tolerance":      shown,
 			"WorkerCrashes":  backoff,
 			"Resizing":       taken,
 		}},

@@ -95,6 +95,8 @@ func (w *World) buildForGroup(sh *shape, a action) (scriptedCommand, bool) {
 	case w.Workers == 0:
 	case a.kind == doPause:
 		c = scriptedCommand{command: &fsm.PauseGroup{Name: feedName}, line: "pause-group " + feedName}
+	case a.kind == doResume && len(sh.feeds) > 0 && sh.feeds[0].Status == fsm.ChangefeedRunning:
+		c = scriptedCommand{command: &fsm.ResumeGroup{Name: feedName, Failed: true}, line: "resume-group " + feedName + " failed=true"}
 	case a.kind == doResume:
 		c = scriptedCommand{command: &fsm.ResumeGroup{Name: feedName}, line: "resume-group " + feedName}
 	case a.kind == doAddTable:

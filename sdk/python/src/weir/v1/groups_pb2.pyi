@@ -28,18 +28,20 @@ class AutoResize(_message.Message):
     def __init__(self, min_count: _Optional[int] = ..., max_count: _Optional[int] = ..., split_load: _Optional[int] = ..., merge_load: _Optional[int] = ...) -> None: ...
 
 class ChangeShardsRequest(_message.Message):
-    __slots__ = ["add", "group", "header", "park", "remove"]
+    __slots__ = ["add", "group", "header", "park", "remove", "seen_index"]
     ADD_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     HEADER_FIELD_NUMBER: _ClassVar[int]
     PARK_FIELD_NUMBER: _ClassVar[int]
     REMOVE_FIELD_NUMBER: _ClassVar[int]
+    SEEN_INDEX_FIELD_NUMBER: _ClassVar[int]
     add: _containers.RepeatedScalarFieldContainer[str]
     group: str
     header: _common_pb2.RequestHeader
     park: _containers.RepeatedScalarFieldContainer[str]
     remove: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., group: _Optional[str] = ..., add: _Optional[_Iterable[str]] = ..., remove: _Optional[_Iterable[str]] = ..., park: _Optional[_Iterable[str]] = ...) -> None: ...
+    seen_index: int
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., group: _Optional[str] = ..., add: _Optional[_Iterable[str]] = ..., remove: _Optional[_Iterable[str]] = ..., park: _Optional[_Iterable[str]] = ..., seen_index: _Optional[int] = ...) -> None: ...
 
 class ChangeShardsResponse(_message.Message):
     __slots__ = ["added", "header"]
@@ -50,9 +52,10 @@ class ChangeShardsResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., added: _Optional[int] = ...) -> None: ...
 
 class CreateGroupRequest(_message.Message):
-    __slots__ = ["count", "header", "max_shards_per_worker", "name", "placement", "protected", "shards"]
+    __slots__ = ["count", "header", "max_failing_shards", "max_shards_per_worker", "name", "placement", "protected", "shards"]
     COUNT_FIELD_NUMBER: _ClassVar[int]
     HEADER_FIELD_NUMBER: _ClassVar[int]
+    MAX_FAILING_SHARDS_FIELD_NUMBER: _ClassVar[int]
     MAX_SHARDS_PER_WORKER_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     PLACEMENT_FIELD_NUMBER: _ClassVar[int]
@@ -60,12 +63,13 @@ class CreateGroupRequest(_message.Message):
     SHARDS_FIELD_NUMBER: _ClassVar[int]
     count: int
     header: _common_pb2.RequestHeader
+    max_failing_shards: int
     max_shards_per_worker: int
     name: str
     placement: _changefeeds_pb2.PlacementRules
     protected: bool
     shards: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., count: _Optional[int] = ..., shards: _Optional[_Iterable[str]] = ..., placement: _Optional[_Union[_changefeeds_pb2.PlacementRules, _Mapping]] = ..., max_shards_per_worker: _Optional[int] = ..., protected: bool = ...) -> None: ...
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., count: _Optional[int] = ..., shards: _Optional[_Iterable[str]] = ..., placement: _Optional[_Union[_changefeeds_pb2.PlacementRules, _Mapping]] = ..., max_shards_per_worker: _Optional[int] = ..., protected: bool = ..., max_failing_shards: _Optional[int] = ...) -> None: ...
 
 class CreateGroupResponse(_message.Message):
     __slots__ = ["header", "id"]
@@ -74,6 +78,14 @@ class CreateGroupResponse(_message.Message):
     header: _common_pb2.ResponseHeader
     id: int
     def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., id: _Optional[int] = ...) -> None: ...
+
+class FailingShard(_message.Message):
+    __slots__ = ["reason", "shard"]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    SHARD_FIELD_NUMBER: _ClassVar[int]
+    reason: str
+    shard: str
+    def __init__(self, shard: _Optional[str] = ..., reason: _Optional[str] = ...) -> None: ...
 
 class GetGroupRequest(_message.Message):
     __slots__ = ["name", "read", "settings_only"]
@@ -114,25 +126,32 @@ class GetOwnerResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., owner: _Optional[_Union[Owner, _Mapping]] = ...) -> None: ...
 
 class Group(_message.Message):
-    __slots__ = ["auto_resize", "barrier", "concerns", "count", "created_at", "health", "id", "lag", "max_shards_per_worker", "name", "parked", "placement", "protected", "resize_left", "resized", "running", "shards", "status", "unwatched", "watched_by", "watermark", "watermark_holder", "workers"]
+    __slots__ = ["auto_resize", "barrier", "concerns", "count", "created_at", "failing", "failing_shards", "health", "highest_lags", "id", "lag", "max_failing_shards", "max_shards_per_worker", "name", "parked", "parked_on_request", "placement", "protected", "resize_left", "resized", "running", "shards", "status", "status_at", "tolerated_failing", "unwatched", "watched_by", "watermark", "watermark_holder", "workers"]
     AUTO_RESIZE_FIELD_NUMBER: _ClassVar[int]
     BARRIER_FIELD_NUMBER: _ClassVar[int]
     CONCERNS_FIELD_NUMBER: _ClassVar[int]
     COUNT_FIELD_NUMBER: _ClassVar[int]
     CREATED_AT_FIELD_NUMBER: _ClassVar[int]
+    FAILING_FIELD_NUMBER: _ClassVar[int]
+    FAILING_SHARDS_FIELD_NUMBER: _ClassVar[int]
     HEALTH_FIELD_NUMBER: _ClassVar[int]
+    HIGHEST_LAGS_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     LAG_FIELD_NUMBER: _ClassVar[int]
+    MAX_FAILING_SHARDS_FIELD_NUMBER: _ClassVar[int]
     MAX_SHARDS_PER_WORKER_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     PARKED_FIELD_NUMBER: _ClassVar[int]
+    PARKED_ON_REQUEST_FIELD_NUMBER: _ClassVar[int]
     PLACEMENT_FIELD_NUMBER: _ClassVar[int]
     PROTECTED_FIELD_NUMBER: _ClassVar[int]
     RESIZED_FIELD_NUMBER: _ClassVar[int]
     RESIZE_LEFT_FIELD_NUMBER: _ClassVar[int]
     RUNNING_FIELD_NUMBER: _ClassVar[int]
     SHARDS_FIELD_NUMBER: _ClassVar[int]
+    STATUS_AT_FIELD_NUMBER: _ClassVar[int]
     STATUS_FIELD_NUMBER: _ClassVar[int]
+    TOLERATED_FAILING_FIELD_NUMBER: _ClassVar[int]
     UNWATCHED_FIELD_NUMBER: _ClassVar[int]
     WATCHED_BY_FIELD_NUMBER: _ClassVar[int]
     WATERMARK_FIELD_NUMBER: _ClassVar[int]
@@ -143,12 +162,17 @@ class Group(_message.Message):
     concerns: _containers.RepeatedCompositeFieldContainer[_overview_pb2.Concern]
     count: int
     created_at: int
+    failing: int
+    failing_shards: _containers.RepeatedCompositeFieldContainer[FailingShard]
     health: str
+    highest_lags: _containers.RepeatedCompositeFieldContainer[GroupLag]
     id: int
     lag: GroupLag
+    max_failing_shards: int
     max_shards_per_worker: int
     name: str
     parked: int
+    parked_on_request: int
     placement: _changefeeds_pb2.PlacementRules
     protected: bool
     resize_left: int
@@ -156,12 +180,14 @@ class Group(_message.Message):
     running: int
     shards: int
     status: GroupStatus
+    status_at: int
+    tolerated_failing: int
     unwatched: str
     watched_by: _containers.RepeatedScalarFieldContainer[str]
     watermark: int
     watermark_holder: _group_barriers_pb2.WatermarkHolder
     workers: int
-    def __init__(self, id: _Optional[int] = ..., name: _Optional[str] = ..., status: _Optional[_Union[GroupStatus, str]] = ..., count: _Optional[int] = ..., placement: _Optional[_Union[_changefeeds_pb2.PlacementRules, _Mapping]] = ..., created_at: _Optional[int] = ..., shards: _Optional[int] = ..., running: _Optional[int] = ..., parked: _Optional[int] = ..., workers: _Optional[int] = ..., health: _Optional[str] = ..., concerns: _Optional[_Iterable[_Union[_overview_pb2.Concern, _Mapping]]] = ..., max_shards_per_worker: _Optional[int] = ..., resized: bool = ..., resize_left: _Optional[int] = ..., auto_resize: _Optional[_Union[AutoResize, _Mapping]] = ..., protected: bool = ..., lag: _Optional[_Union[GroupLag, _Mapping]] = ..., watched_by: _Optional[_Iterable[str]] = ..., unwatched: _Optional[str] = ..., barrier: _Optional[_Union[_group_barriers_pb2.GroupBarrier, _Mapping]] = ..., watermark: _Optional[int] = ..., watermark_holder: _Optional[_Union[_group_barriers_pb2.WatermarkHolder, _Mapping]] = ...) -> None: ...
+    def __init__(self, id: _Optional[int] = ..., name: _Optional[str] = ..., status: _Optional[_Union[GroupStatus, str]] = ..., count: _Optional[int] = ..., placement: _Optional[_Union[_changefeeds_pb2.PlacementRules, _Mapping]] = ..., created_at: _Optional[int] = ..., shards: _Optional[int] = ..., running: _Optional[int] = ..., parked: _Optional[int] = ..., workers: _Optional[int] = ..., health: _Optional[str] = ..., concerns: _Optional[_Iterable[_Union[_overview_pb2.Concern, _Mapping]]] = ..., max_shards_per_worker: _Optional[int] = ..., resized: bool = ..., resize_left: _Optional[int] = ..., auto_resize: _Optional[_Union[AutoResize, _Mapping]] = ..., protected: bool = ..., lag: _Optional[_Union[GroupLag, _Mapping]] = ..., watched_by: _Optional[_Iterable[str]] = ..., unwatched: _Optional[str] = ..., barrier: _Optional[_Union[_group_barriers_pb2.GroupBarrier, _Mapping]] = ..., watermark: _Optional[int] = ..., watermark_holder: _Optional[_Union[_group_barriers_pb2.WatermarkHolder, _Mapping]] = ..., max_failing_shards: _Optional[int] = ..., status_at: _Optional[int] = ..., parked_on_request: _Optional[int] = ..., failing: _Optional[int] = ..., tolerated_failing: _Optional[int] = ..., failing_shards: _Optional[_Iterable[_Union[FailingShard, _Mapping]]] = ..., highest_lags: _Optional[_Iterable[_Union[GroupLag, _Mapping]]] = ...) -> None: ...
 
 class GroupLag(_message.Message):
     __slots__ = ["lag_ms", "limit_ms", "shard"]
@@ -240,12 +266,14 @@ class Owner(_message.Message):
     def __init__(self, shard: _Optional[str] = ..., node: _Optional[str] = ..., address: _Optional[str] = ..., token: _Optional[int] = ..., dispatcher: _Optional[int] = ..., count: _Optional[int] = ..., receipts: bool = ..., vacancy: _Optional[_Union[Vacancy, _Mapping]] = ...) -> None: ...
 
 class PauseGroupRequest(_message.Message):
-    __slots__ = ["header", "name"]
+    __slots__ = ["header", "name", "seen_index"]
     HEADER_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
+    SEEN_INDEX_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     name: str
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ...) -> None: ...
+    seen_index: int
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., seen_index: _Optional[int] = ...) -> None: ...
 
 class PauseGroupResponse(_message.Message):
     __slots__ = ["header"]
@@ -304,25 +332,61 @@ class ResizeGroupResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ...) -> None: ...
 
 class ResumeGroupRequest(_message.Message):
-    __slots__ = ["header", "name", "shards"]
+    __slots__ = ["failed", "header", "name", "seen_index", "shards"]
+    FAILED_FIELD_NUMBER: _ClassVar[int]
     HEADER_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
+    SEEN_INDEX_FIELD_NUMBER: _ClassVar[int]
     SHARDS_FIELD_NUMBER: _ClassVar[int]
+    failed: bool
     header: _common_pb2.RequestHeader
     name: str
+    seen_index: int
     shards: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., shards: _Optional[_Iterable[str]] = ...) -> None: ...
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., shards: _Optional[_Iterable[str]] = ..., failed: bool = ..., seen_index: _Optional[int] = ...) -> None: ...
 
 class ResumeGroupResponse(_message.Message):
-    __slots__ = ["header", "unparked"]
+    __slots__ = ["header", "still_parked", "unparked"]
     HEADER_FIELD_NUMBER: _ClassVar[int]
+    STILL_PARKED_FIELD_NUMBER: _ClassVar[int]
     UNPARKED_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.ResponseHeader
+    still_parked: int
     unparked: int
-    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., unparked: _Optional[int] = ...) -> None: ...
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., unparked: _Optional[int] = ..., still_parked: _Optional[int] = ...) -> None: ...
+
+class SetShardsRequest(_message.Message):
+    __slots__ = ["allow_drop", "dry_run", "group", "header", "seen_index", "shards"]
+    ALLOW_DROP_FIELD_NUMBER: _ClassVar[int]
+    DRY_RUN_FIELD_NUMBER: _ClassVar[int]
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    SEEN_INDEX_FIELD_NUMBER: _ClassVar[int]
+    SHARDS_FIELD_NUMBER: _ClassVar[int]
+    allow_drop: bool
+    dry_run: bool
+    group: str
+    header: _common_pb2.RequestHeader
+    seen_index: int
+    shards: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., group: _Optional[str] = ..., shards: _Optional[_Iterable[str]] = ..., allow_drop: bool = ..., dry_run: bool = ..., seen_index: _Optional[int] = ...) -> None: ...
+
+class SetShardsResponse(_message.Message):
+    __slots__ = ["added", "dropped", "header", "kept_unlisted", "kept_unlisted_count"]
+    ADDED_FIELD_NUMBER: _ClassVar[int]
+    DROPPED_FIELD_NUMBER: _ClassVar[int]
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    KEPT_UNLISTED_COUNT_FIELD_NUMBER: _ClassVar[int]
+    KEPT_UNLISTED_FIELD_NUMBER: _ClassVar[int]
+    added: _containers.RepeatedScalarFieldContainer[str]
+    dropped: _containers.RepeatedScalarFieldContainer[str]
+    header: _common_pb2.ResponseHeader
+    kept_unlisted: _containers.RepeatedScalarFieldContainer[str]
+    kept_unlisted_count: int
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., added: _Optional[_Iterable[str]] = ..., dropped: _Optional[_Iterable[str]] = ..., kept_unlisted: _Optional[_Iterable[str]] = ..., kept_unlisted_count: _Optional[int] = ...) -> None: ...
 
 class Shard(_message.Message):
-    __slots__ = ["count", "cursors", "detail", "dispatcher", "error", "failures", "lag_ms", "load", "name", "next_attempt_unix_ms", "node", "output", "parked", "phase", "pinned_node", "predecessors", "reason", "since_unix_ms", "token", "working"]
+    __slots__ = ["count", "cursors", "detail", "dispatcher", "error", "failures", "lag_ms", "load", "name", "next_attempt_unix_ms", "node", "output", "parked", "parked_at", "phase", "pinned_node", "predecessors", "reason", "since_unix_ms", "token", "working"]
     COUNT_FIELD_NUMBER: _ClassVar[int]
     CURSORS_FIELD_NUMBER: _ClassVar[int]
     DETAIL_FIELD_NUMBER: _ClassVar[int]
@@ -335,6 +399,7 @@ class Shard(_message.Message):
     NEXT_ATTEMPT_UNIX_MS_FIELD_NUMBER: _ClassVar[int]
     NODE_FIELD_NUMBER: _ClassVar[int]
     OUTPUT_FIELD_NUMBER: _ClassVar[int]
+    PARKED_AT_FIELD_NUMBER: _ClassVar[int]
     PARKED_FIELD_NUMBER: _ClassVar[int]
     PHASE_FIELD_NUMBER: _ClassVar[int]
     PINNED_NODE_FIELD_NUMBER: _ClassVar[int]
@@ -356,6 +421,7 @@ class Shard(_message.Message):
     node: str
     output: str
     parked: bool
+    parked_at: int
     phase: _dispatchers_pb2.Phase
     pinned_node: str
     predecessors: str
@@ -363,23 +429,25 @@ class Shard(_message.Message):
     since_unix_ms: int
     token: int
     working: bool
-    def __init__(self, name: _Optional[str] = ..., dispatcher: _Optional[int] = ..., phase: _Optional[_Union[_dispatchers_pb2.Phase, str]] = ..., node: _Optional[str] = ..., token: _Optional[int] = ..., failures: _Optional[int] = ..., parked: bool = ..., reason: _Optional[str] = ..., detail: _Optional[str] = ..., load: _Optional[int] = ..., working: bool = ..., error: _Optional[str] = ..., output: _Optional[str] = ..., since_unix_ms: _Optional[int] = ..., next_attempt_unix_ms: _Optional[int] = ..., pinned_node: _Optional[str] = ..., count: _Optional[int] = ..., predecessors: _Optional[str] = ..., cursors: _Optional[str] = ..., lag_ms: _Optional[int] = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., dispatcher: _Optional[int] = ..., phase: _Optional[_Union[_dispatchers_pb2.Phase, str]] = ..., node: _Optional[str] = ..., token: _Optional[int] = ..., failures: _Optional[int] = ..., parked: bool = ..., reason: _Optional[str] = ..., detail: _Optional[str] = ..., load: _Optional[int] = ..., working: bool = ..., error: _Optional[str] = ..., output: _Optional[str] = ..., since_unix_ms: _Optional[int] = ..., next_attempt_unix_ms: _Optional[int] = ..., pinned_node: _Optional[str] = ..., count: _Optional[int] = ..., predecessors: _Optional[str] = ..., cursors: _Optional[str] = ..., lag_ms: _Optional[int] = ..., parked_at: _Optional[int] = ...) -> None: ...
 
 class UpdateGroupRequest(_message.Message):
-    __slots__ = ["header", "max_shards_per_worker", "name", "placement", "protected", "update_fields"]
+    __slots__ = ["header", "max_failing_shards", "max_shards_per_worker", "name", "placement", "protected", "update_fields"]
     HEADER_FIELD_NUMBER: _ClassVar[int]
+    MAX_FAILING_SHARDS_FIELD_NUMBER: _ClassVar[int]
     MAX_SHARDS_PER_WORKER_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     PLACEMENT_FIELD_NUMBER: _ClassVar[int]
     PROTECTED_FIELD_NUMBER: _ClassVar[int]
     UPDATE_FIELDS_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
+    max_failing_shards: int
     max_shards_per_worker: int
     name: str
     placement: _changefeeds_pb2.PlacementRules
     protected: bool
     update_fields: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., placement: _Optional[_Union[_changefeeds_pb2.PlacementRules, _Mapping]] = ..., update_fields: _Optional[_Iterable[str]] = ..., max_shards_per_worker: _Optional[int] = ..., protected: bool = ...) -> None: ...
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., placement: _Optional[_Union[_changefeeds_pb2.PlacementRules, _Mapping]] = ..., update_fields: _Optional[_Iterable[str]] = ..., max_shards_per_worker: _Optional[int] = ..., protected: bool = ..., max_failing_shards: _Optional[int] = ...) -> None: ...
 
 class UpdateGroupResponse(_message.Message):
     __slots__ = ["header"]

@@ -42,6 +42,11 @@ class GroupsStub(object):
                 request_serializer=weir_dot_v1_dot_groups__pb2.ChangeShardsRequest.SerializeToString,
                 response_deserializer=weir_dot_v1_dot_groups__pb2.ChangeShardsResponse.FromString,
                 )
+        self.SetShards = channel.unary_unary(
+                '/weir.v1.Groups/SetShards',
+                request_serializer=weir_dot_v1_dot_groups__pb2.SetShardsRequest.SerializeToString,
+                response_deserializer=weir_dot_v1_dot_groups__pb2.SetShardsResponse.FromString,
+                )
         self.ResizeGroup = channel.unary_unary(
                 '/weir.v1.Groups/ResizeGroup',
                 request_serializer=weir_dot_v1_dot_groups__pb2.ResizeGroupRequest.SerializeToString,
@@ -136,7 +141,7 @@ class GroupsServicer(object):
         raise NotImplementedError('Method not implemented!')
 
     def UpdateGroup(self, request, context):
-        """UpdateGroup changes a group's placement rules, its limit of shards per worker or its protection. The group need not be paused.
+        """UpdateGroup changes a group's placement rules, its limits or its protection. The group need not be paused.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -144,6 +149,14 @@ class GroupsServicer(object):
 
     def ChangeShards(self, request, context):
         """ChangeShards adds and removes named shards, or parks shards of any group.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def SetShards(self, request, context):
+        """SetShards declares the named shards that a group should have, and applies the difference atomically. It is idempotent, and
+        writes nothing to the log if there is no difference. A worker's certificate may add shards, but not drop them.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -172,7 +185,7 @@ class GroupsServicer(object):
         raise NotImplementedError('Method not implemented!')
 
     def ResumeGroup(self, request, context):
-        """ResumeGroup lets the shards of a paused group, and parked shards, be placed again.
+        """ResumeGroup ends a pause, or resumes parked shards. One request never does both.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -269,6 +282,11 @@ def add_GroupsServicer_to_server(servicer, server):
                     servicer.ChangeShards,
                     request_deserializer=weir_dot_v1_dot_groups__pb2.ChangeShardsRequest.FromString,
                     response_serializer=weir_dot_v1_dot_groups__pb2.ChangeShardsResponse.SerializeToString,
+            ),
+            'SetShards': grpc.unary_unary_rpc_method_handler(
+                    servicer.SetShards,
+                    request_deserializer=weir_dot_v1_dot_groups__pb2.SetShardsRequest.FromString,
+                    response_serializer=weir_dot_v1_dot_groups__pb2.SetShardsResponse.SerializeToString,
             ),
             'ResizeGroup': grpc.unary_unary_rpc_method_handler(
                     servicer.ResizeGroup,
@@ -429,6 +447,23 @@ class Groups(object):
         return grpc.experimental.unary_unary(request, target, '/weir.v1.Groups/ChangeShards',
             weir_dot_v1_dot_groups__pb2.ChangeShardsRequest.SerializeToString,
             weir_dot_v1_dot_groups__pb2.ChangeShardsResponse.FromString,
+            options, channel_credentials,
+            insecure, call_credentials, compression, wait_for_ready, timeout, metadata)
+
+    @staticmethod
+    def SetShards(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(request, target, '/weir.v1.Groups/SetShards',
+            weir_dot_v1_dot_groups__pb2.SetShardsRequest.SerializeToString,
+            weir_dot_v1_dot_groups__pb2.SetShardsResponse.FromString,
             options, channel_credentials,
             insecure, call_credentials, compression, wait_for_ready, timeout, metadata)
 

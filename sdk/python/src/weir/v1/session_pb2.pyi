@@ -49,6 +49,12 @@ REPORT_KIND_START_FAILED: ReportKind
 REPORT_KIND_STOPPED: ReportKind
 REPORT_KIND_UNSPECIFIED: ReportKind
 REPORT_KIND_WARM: ReportKind
+STOP_CAUSE_GROUP_REMOVED: StopCause
+STOP_CAUSE_MOVE: StopCause
+STOP_CAUSE_PARK: StopCause
+STOP_CAUSE_PAUSE: StopCause
+STOP_CAUSE_SHARD_REMOVED: StopCause
+STOP_CAUSE_UNSPECIFIED: StopCause
 
 class Ack(_message.Message):
     __slots__ = ["elapsed_ns", "handing_over", "index", "members_hash", "next_heartbeat_ms", "seq", "term"]
@@ -256,18 +262,20 @@ class Hello(_message.Message):
     def __init__(self, cluster: _Optional[str] = ..., node: _Optional[str] = ..., incarnation: _Optional[int] = ..., protocol: _Optional[int] = ..., source_schemes: _Optional[_Iterable[str]] = ..., sink_schemes: _Optional[_Iterable[str]] = ..., version: _Optional[str] = ..., capabilities: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Order(_message.Message):
-    __slots__ = ["dispatcher", "epoch", "kind", "operator", "work"]
+    __slots__ = ["dispatcher", "epoch", "kind", "operator", "stop_cause", "work"]
     DISPATCHER_FIELD_NUMBER: _ClassVar[int]
     EPOCH_FIELD_NUMBER: _ClassVar[int]
     KIND_FIELD_NUMBER: _ClassVar[int]
     OPERATOR_FIELD_NUMBER: _ClassVar[int]
+    STOP_CAUSE_FIELD_NUMBER: _ClassVar[int]
     WORK_FIELD_NUMBER: _ClassVar[int]
     dispatcher: int
     epoch: int
     kind: OrderKind
     operator: int
+    stop_cause: StopCause
     work: Work
-    def __init__(self, kind: _Optional[_Union[OrderKind, str]] = ..., dispatcher: _Optional[int] = ..., epoch: _Optional[int] = ..., operator: _Optional[int] = ..., work: _Optional[_Union[Work, _Mapping]] = ...) -> None: ...
+    def __init__(self, kind: _Optional[_Union[OrderKind, str]] = ..., dispatcher: _Optional[int] = ..., epoch: _Optional[int] = ..., operator: _Optional[int] = ..., work: _Optional[_Union[Work, _Mapping]] = ..., stop_cause: _Optional[_Union[StopCause, str]] = ...) -> None: ...
 
 class Orders(_message.Message):
     __slots__ = ["barriers", "index", "more", "orders", "term"]
@@ -610,6 +618,9 @@ class BarrierSaid(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = []
 
 class OrderKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = []
+
+class StopCause(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = []
 
 class BarrierAction(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
