@@ -87,7 +87,7 @@ func barrierError(b *weirv1.GroupBarrier) error {
 	case b.GetArrivalsStatus() == weirv1.ArrivalsStatus_ARRIVALS_STATUS_COMPLETE:
 		return nil
 	case b.GetArrivalsStatus() == weirv1.ArrivalsStatus_ARRIVALS_STATUS_WITHHELD:
-		return e.saying(m.Because("only a caller who may administer the group is shown them").Next("use an operator's certificate"))
+		return e.saying(m.Because("only the group's operators and workers are shown them").Next("use an operator's certificate"))
 	default:
 		return e.saying(m.Because("only a group's last %d barriers keep theirs", fsm.KeptArrivals).
 			Next("for current values, request a barrier with another name"))

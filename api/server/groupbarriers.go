@@ -6,6 +6,7 @@ import (
 	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/identity"
 	"github.com/weir-project/weir/internal/rpc/apierror"
 )
 
@@ -35,11 +36,17 @@ func (s *Server) barrierOfVerdict(ctx context.Context, v fsm.Verdict) *weirv1.Gr
 	if view, ok := s.host.Applied(); ok {
 		if b, known := view.GroupBarrier(fsm.BarrierKey{Changefeed: f.ChangefeedID, Run: f.Run, At: f.At}); known {
 			out := render.GroupBarrier(view, f.Changefeed, b, s.config.Wall())
-			render.AddArrivals(out, view, b, seesTextOf(ctx)(f.Changefeed))
+			render.AddArrivals(out, view, b, seesArrivalsOf(ctx, f.Changefeed))
 			return out
 		}
 	}
 	return &weirv1.GroupBarrier{Group: f.Changefeed, Name: f.BarrierName(), Number: f.At.TS}
+}
+
+// seesArrivalsOf includes the group's workers, since the action gives them the values anyway.
+func seesArrivalsOf(ctx context.Context, group string) bool {
+	caller, _ := ctx.Value(callerKey{}).(identity.Identity)
+	return (caller.Role == identity.Worker && caller.Name == group) || seesTextOf(ctx)(group)
 }
 
 // GetGroupBarrier implements weir.v1.
@@ -70,7 +77,7 @@ func (s *Server) GetGroupBarrier(ctx context.Context, req *weirv1.GetGroupBarrie
 	}
 	defer done()
 	out := s.renderGroupBarrier(view, group, b)
-	render.AddArrivals(out, view, b, seesTextOf(ctx)(group.Name))
+	render.AddArrivals(out, view, b, seesArrivalsOf(ctx, group.Name))
 	return &weirv1.GetGroupBarrierResponse{Header: header, Barrier: out}, nil
 }
 

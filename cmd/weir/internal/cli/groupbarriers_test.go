@@ -209,19 +209,20 @@ func (c *sharedCluster) startLemur(handler shards.Handler, action func(context.C
 	time.Sleep(3 * time.Second)
 }
 
-func TestOnlyAGroupsOperatorsSeeTheValuesOfItsBarriers(t *testing.T) {
+func TestOnlyAGroupsOperatorsAndWorkersSeeTheValuesOfItsBarriers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newSharedCluster(t)
 		c.startLemur(arriving(applicationSecret), func(context.Context) error { return nil })
 		assert.Contains(t, c.rigOf(t, "ann.group-operator:lemur").must("group barrier lemur first").stdout, applicationSecret+"2")
 		assert.Contains(t, c.auditLog(), `RequestBarrier request="group=lemur name=first"`)
-		c.rigOf(t, "lemur.worker").requireRejected("group barrier lemur second", "BARRIER_VALUES_UNAVAILABLE")
+		assert.Contains(t, c.rigOf(t, "lemur.worker").must("group barrier lemur second").stdout, applicationSecret+"2")
+		c.rigOf(t, "dashboard.reader").requireRejected("group barrier lemur second --wait-only", "BARRIER_VALUES_UNAVAILABLE")
 		assert.Regexp(t, "second +completed", c.must("group barriers lemur").stdout)
 		assert.Contains(t, c.rigOf(t, "zebra.worker").run("group barrier lemur third").stderr, "PERMISSION_DENIED")
 
 		objects, responses := objectsOf(c.view(), "lemur"), ""
 		objects["barrier"] = "first"
-		for _, certificate := range []string{"dashboard.reader", "bob.group-reader:lemur", "eve.group-operator:zebra", "lemur.worker"} {
+		for _, certificate := range []string{"dashboard.reader", "bob.group-reader:lemur", "eve.group-operator:zebra", "zebra.worker"} {
 			cc := c.conn(c.ca.Store(certificate), c.follower)
 			for path, m := range apiMethods() {
 				if m.Input().Fields().ByName("header") != nil || m.IsStreamingClient() { // only queries
