@@ -117,6 +117,8 @@ type Config struct {
 	// Process is the process that the worker belongs to. The default is [DefaultProcess].
 	Process *Process
 
+	// Trace wraps each transaction of package shardsql, including its commit, for tracing or metrics.
+	Trace Tracer
 	// Logger receives failures and connection problems. The default writes warnings to standard error. See also [Slog].
 	Logger hclog.Logger
 	// Clock measures the lease. Only tests should replace the default, which is the system clock.

@@ -13,6 +13,16 @@ import (
 	"github.com/weir-project/weir/internal/base/identity"
 )
 
+// NewClient returns a client with the servers and the certificate that a worker would use, for calls such as [client.Client.SetShards].
+// The caller must close it.
+func (c Config) NewClient() (*client.Client, error) {
+	config, err := c.clientConfig(os.Getenv)
+	if err != nil {
+		return nil, err
+	}
+	return client.New(config)
+}
+
 func (c Config) clientConfig(getenv func(string) string) (config client.Config, err error) {
 	config = client.Config{Addresses: c.Servers, TLS: c.TLS, Dial: c.Dial, Logger: c.Logger, OneCluster: true}
 	if c.TLS == (TLSFiles{}) && c.Dial == nil {

@@ -28,7 +28,7 @@ func (p *Process) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch r.URL.Path {
 	case "/metrics":
 		w.Header().Set("Content-Type", "text/plain; version=0.0.4; charset=utf-8")
-		body = formatMetrics(members)
+		body = formatMetrics(p.Metrics())
 	case "/healthz":
 		for _, m := range members {
 			m.Node.Liveness()

@@ -15,14 +15,27 @@ import (
 
 // The text format is written here, because the Prometheus client would add several modules to every application.
 
+// Metric is a gauge or a counter of the workers of a process; see [Process.Metrics].
+type Metric struct {
+	Name, Help string
+	Counter    bool
+	Series     []Series
+}
+
+// Series is one value of a [Metric]. All series of a metric have the same label names.
+type Series struct {
+	Labels map[string]string
+	Value  float64
+}
+
 // sample is the state of one worker at a scrape.
 type sample struct {
 	worker.Counts
 
-	labels   string
-	failsafe bool
-	traffic  *traffic.Meter
-	node     noderuntime.Status
+	group, name string
+	failsafe    bool
+	traffic     *traffic.Meter
+	node        noderuntime.Status
 }
 
 type metric struct {
@@ -63,41 +76,70 @@ func metrics() []metric {
 	}
 }
 
-// formatMetrics takes members that are sorted by name.
-func formatMetrics(members []*member) string {
-	var samples []*sample
+// Metrics returns the current values of the metrics that [Process.ServeHTTP] serves, for a collector in the application's own registry.
+// examples/tenants has one for the Prometheus client.
+func (p *Process) Metrics() []Metric {
+	samples := sampleAll(p.sortedMembers())
+	var all []Metric
+	collect := func(name, kind, help string, read func(*sample) []Series) {
+		m := Metric{Name: name, Help: help, Counter: kind == "counter"}
+		for _, s := range samples {
+			m.Series = append(m.Series, read(s)...)
+		}
+		all = append(all, m)
+	}
+	for _, m := range metrics() {
+		collect(m.name, m.kind, m.help, func(s *sample) []Series { return []Series{s.series(m.read(s))} })
+	}
+	collect("weir_worker_handler_failures_total", "counter", "Handlers that have failed, by reason code.", (*sample).failures)
+	for _, m := range trafficMetrics() {
+		collect(m.name, m.kind, m.help, m.series)
+	}
+	return all
+}
+
+// sampleAll takes members that are sorted by name.
+func sampleAll(members []*member) (samples []*sample) {
 	for _, m := range members {
-		next := &sample{Counts: m.Counts(), labels: "group=" + quoteLabel(m.group) + ",node=" + quoteLabel(string(m.Name)), node: m.Node.Status(nil)}
-		next.traffic = m.traffic
+		next := &sample{Counts: m.Counts(), group: m.group, name: string(m.Name), traffic: m.traffic, node: m.Node.Status(nil)}
 		next.failsafe = next.node.Incarnation != 0 && m.Node.Current().InFailsafe()
 		// A worker can be waiting for the name of another in the same process, and a duplicate series would fail the whole scrape.
-		if last := len(samples) - 1; last < 0 || samples[last].labels != next.labels {
+		if last := len(samples) - 1; last < 0 || samples[last].name != next.name {
 			samples = append(samples, next)
 		} else if next.node.Incarnation > samples[last].node.Incarnation {
 			samples[last] = next
 		}
 	}
+	return samples
+}
+
+func (s *sample) series(value float64) Series {
+	return Series{Labels: map[string]string{"group": s.group, "node": s.name}, Value: value}
+}
+
+func (s *sample) failures() (all []Series) {
+	for _, reason := range slices.Sorted(maps.Keys(s.Failures)) {
+		series := s.series(float64(s.Failures[reason]))
+		series.Labels["reason"] = reason
+		all = append(all, series)
+	}
+	return all
+}
+
+func formatMetrics(all []Metric) string {
 	var out strings.Builder
-	describe := func(name, kind, help string) {
-		fmt.Fprintf(&out, "# HELP %s %s\n# TYPE %[1]s %[3]s\n", name, help, kind)
-	}
-	for _, m := range metrics() {
-		describe(m.name, m.kind, m.help)
-		for _, s := range samples {
-			fmt.Fprintf(&out, "%s{%s} %s\n", m.name, s.labels, strconv.FormatFloat(m.read(s), 'f', -1, 64))
+	for _, m := range all {
+		kind := "gauge"
+		if m.Counter {
+			kind = "counter"
 		}
-	}
-	const failures = "weir_worker_handler_failures_total"
-	describe(failures, "counter", "Handlers that have failed, by reason code.")
-	for _, s := range samples {
-		for _, reason := range slices.Sorted(maps.Keys(s.Failures)) {
-			fmt.Fprintf(&out, "%s{%s,reason=%s} %d\n", failures, s.labels, quoteLabel(reason), s.Failures[reason])
-		}
-	}
-	for _, m := range trafficMetrics() {
-		describe(m.name, m.kind, m.help)
-		for _, s := range samples {
-			m.write(&out, s)
+		fmt.Fprintf(&out, "# HELP %s %s\n# TYPE %[1]s %[3]s\n", m.Name, m.Help, kind)
+		for _, s := range m.Series {
+			var labels []string
+			for _, name := range slices.Sorted(maps.Keys(s.Labels)) {
+				labels = append(labels, name+"="+quoteLabel(s.Labels[name]))
+			}
+			fmt.Fprintf(&out, "%s{%s} %s\n", m.Name, strings.Join(labels, ","), strconv.FormatFloat(s.Value, 'f', -1, 64))
 		}
 	}
 	return out.String()

@@ -132,6 +132,7 @@ func newWorker(ctx context.Context, dialer *groupDialer, handler Handler) (*work
 		},
 	}
 	w.ReportsReady, w.ForbidDDL, w.Store, w.Lag = config.ReportsReady, config.ForbidDDL, config.Failsafe.store(), config.Lag.forWorker()
+	w.Resizable, w.Trace = config.Resizable, config.Trace.forWorker()
 	config.useBarriers(w)
 	var warmUpTimeout time.Duration
 	if config.WarmUp != nil {

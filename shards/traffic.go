@@ -1,9 +1,6 @@
 package shards
 
 import (
-	"fmt"
-	"strings"
-
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fsm"
@@ -64,15 +61,16 @@ func trafficMetrics() []trafficMetric {
 	}
 }
 
-func (m trafficMetric) write(out *strings.Builder, s *sample) {
+func (m trafficMetric) series(s *sample) (all []Series) {
 	if s.traffic == nil {
-		return
+		return nil
 	}
 	for i, value := range m.read(s.traffic) {
-		labels := s.labels
+		series := s.series(float64(value))
 		if m.results != nil {
-			labels += ",result=" + quoteLabel(m.results[i])
+			series.Labels["result"] = m.results[i]
 		}
-		fmt.Fprintf(out, "%s{%s} %d\n", m.name, labels, value)
+		all = append(all, series)
 	}
+	return all
 }

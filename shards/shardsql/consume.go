@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 	"regexp"
 
@@ -56,87 +55,51 @@ func (p *Pool[T]) Consume(
 	if first, _ := loadOrCreate(shard.Claims(), cursorKey(name), func() Events { return events }); first != events {
 		return fmt.Errorf("%w: the cursor %q already follows the column %q of %q; give each table its own name", errCursorMisused, name, first.Column, first.Table)
 	}
-	c := &consumer[T]{pool: p, shard: s, name: name, fn: fn, options: options}
+	c := &consumer[T]{storedCursor: storedCursor[T]{pool: p, shard: s, options: options, name: name, listed: "." + name}, fn: fn}
 	c.lookout = lookout{shard: shard, cursor: name, events: sqlfence.Events(events), db: p.db, connect: c.onConnection}
 	defer c.lookout.endWait()
-	return p.repeat(ctx, s, options, c.step)
+	return p.repeat(ctx, s, options, c.step, idleBackoff(shard, options))
 }
 
 // consumer is the state of one call of Consume.
 type consumer[T any] struct {
-	pool    *Pool[T]
-	shard   *shards.Shard
-	name    string
+	storedCursor[T]
+
 	fn      func(context.Context, T, *Cursor) error
-	options []Option
-	rows    *sqlfence.Cursor // nil before the first step
-	moved   bool             // the rows must be read again
 	lookout lookout
 }
 
 func (c *consumer[T]) step(ctx context.Context) (busy bool, err error) {
-	if c.rows == nil || c.moved {
-		if err := c.open(ctx); err != nil {
-			return false, err
-		}
+	if err := c.open(ctx); err != nil {
+		return false, err
 	}
 	horizon, err := c.lookout.horizon(ctx)
 	if err != nil {
 		return false, err
 	}
 	var cursor *Cursor
-	err = c.pool.Do(ctx, c.shard, func(ctx context.Context, tx T) error {
+	var taken int
+	committed, err := c.transact(ctx, label{kind: "consume", name: c.name, items: &taken}, func(ctx context.Context, tx T, own sqlfence.Tx) error {
 		start := c.rows.Start()
 		cursor = &Cursor{keys: c.shard.Keys(), inherited: c.rows.Inherited, horizon: horizon, start: start, last: start, offered: start}
-		return c.handle(ctx, tx, cursor)
-	}, c.options...)
-	if errors.Is(err, sqlfence.ErrCursorMoved) {
-		c.moved = true
-		c.lookout.forget()
-		return false, nil // with a pause, because row-level security can make every update miss the row
-	}
-	if errors.Is(err, sqlfence.ErrCursorLost) {
-		return false, loseIfRejected((*worker.Shard)(c.shard), err)
-	}
+		err := c.fn(ctx, tx, cursor)
+		cursor.ended, taken = true, cursor.taken
+		if err := cmp.Or(cursor.misuse, err); err != nil || !cursor.advanced() {
+			return err
+		}
+		return c.rows.Advance(ctx, own, cursor.last, cursor.horizon)
+	})
 	if err != nil {
 		return false, err
 	}
+	if !committed {
+		c.lookout.forget()
+		return false, nil
+	}
 	if cursor.advanced() {
 		c.rows.Committed(cursor.last)
-		c.shard.AddLoad(cursor.taken)
+		c.shard.AddLoad(taken)
 	}
 	beganToWait, err := c.lookout.noteBatch(cursor)
 	return cursor.advanced() || beganToWait, err
-}
-
-func (c *consumer[T]) handle(ctx context.Context, tx T, cursor *Cursor) error {
-	adapted := c.pool.adapt(tx, nil)
-	if err := c.rows.Verify(ctx, adapted); err != nil {
-		return err
-	}
-	err := c.fn(ctx, tx, cursor)
-	cursor.ended = true
-	if err := cmp.Or(cursor.misuse, err); err != nil || !cursor.advanced() {
-		return err
-	}
-	return c.rows.Advance(ctx, adapted, cursor.last, cursor.horizon)
-}
-
-func (c *consumer[T]) open(ctx context.Context) error {
-	shard := (*worker.Shard)(c.shard)
-	return c.onConnection(ctx, func(ctx context.Context, owner *sqlfence.Owner, conn *sql.Conn) error {
-		// A group may start afresh at another kind of database, so the cluster compares only cursors of one kind.
-		listed := owner.Dialect.String() + "." + c.name
-		rows, err := owner.OpenCursor(ctx, conn, c.name, shard.CursorOrigin(listed))
-		if err != nil {
-			return loseIfRejected(shard, err)
-		}
-		c.rows, c.moved = rows, false
-		shard.NoteCursor(listed, rows.Origin)
-		return nil
-	})
-}
-
-func (c *consumer[T]) onConnection(ctx context.Context, fn func(context.Context, *sqlfence.Owner, *sql.Conn) error) error {
-	return newCall(c.pool.db, c.shard, c.options).onConnection(ctx, fn)
 }

@@ -36,7 +36,7 @@ func (p *Pool[T]) Once(ctx context.Context, s *shards.Shard, b shards.Barrier, f
 	if err != nil {
 		return err
 	}
-	return p.transact(ctx, c, func(ctx context.Context, tx T) error {
+	return p.transact(ctx, c, label{kind: "once", name: b.Name}, func(ctx context.Context, tx T) error {
 		isNew, err := c.claim.owner.Load().RecordBarrier(ctx, p.adapt(tx, nil), action.Name, action.Attempt)
 		if !isNew {
 			return err

@@ -54,6 +54,6 @@ func IdleTimeout(d time.Duration) Option { return func(s *settings) { s.idleTime
 // more than a quarter of the worker's progress deadline.
 func PollInterval(d time.Duration) Option { return func(s *settings) { s.pollInterval = d } }
 
-// NoArrival keeps [Poll] and [Consume] from arriving at barriers, for a handler that reads [shards.Shard.Barriers] itself. Their
-// transactions still wait while the shard is at a barrier.
+// NoArrival keeps [Poll], [Consume] and [Every] from arriving at barriers, for a handler that reads [shards.Shard.Barriers] itself.
+// Their transactions still wait while the shard is at a barrier.
 func NoArrival() Option { return func(s *settings) { s.noArrival = true } }

@@ -10,8 +10,23 @@ import (
 
 type stepFunc func(context.Context) (busy bool, err error)
 
+// pacer waits after a step that has found nothing.
+type pacer interface {
+	waitOrWake(ctx context.Context, woken, barrier <-chan struct{})
+	// reset follows a step that has found work.
+	reset()
+}
+
+func idleBackoff(shard *worker.Shard, options []Option) *backoff {
+	idle := &backoff{timers: shard.Worker().Timers, limit: newSettings(shard, options).pollInterval}
+	if deadline := shard.Worker().ProgressDeadline; deadline > 0 {
+		idle.limit = min(idle.limit, deadline/4) // the rest is for the transaction
+	}
+	return idle
+}
+
 // repeat calls step until ctx is canceled, and waits whenever step has found nothing. Between two steps, it arrives at barriers.
-func (p *Pool[T]) repeat(ctx context.Context, s *shards.Shard, options []Option, step stepFunc) error {
+func (p *Pool[T]) repeat(ctx context.Context, s *shards.Shard, options []Option, step stepFunc, idle pacer) error {
 	shard := (*worker.Shard)(s)
 	config := newSettings(shard, options)
 	if !config.noArrival {
@@ -20,10 +35,7 @@ func (p *Pool[T]) repeat(ctx context.Context, s *shards.Shard, options []Option,
 		}
 		step = p.arriveOr(s, options, step)
 	}
-	idle := backoff{timers: shard.Worker().Timers, limit: config.pollInterval}
-	if deadline := shard.Worker().ProgressDeadline; deadline > 0 {
-		idle.limit = min(idle.limit, deadline/4) // the rest is for the transaction
-	}
+	defer shard.BeginLoop()()
 	// The buffer keeps a signal that arrives during a transaction, whose snapshot may lack the new work.
 	woken := make(chan struct{}, 1)
 	if config.waker != nil {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/internal/sqlfence"
+	"github.com/weir-project/weir/shards/internal/worker"
 )
 
 // Pool fences transactions of type T. Create one with [Pgx] or [Adapt], and share it among all shards.
@@ -20,12 +21,16 @@ type Pool[T any] struct {
 
 // Do is the function [Do] for the pool's transactions.
 func (p *Pool[T]) Do(ctx context.Context, s *shards.Shard, fn func(context.Context, T) error, options ...Option) error {
+	return p.do(ctx, s, label{kind: "do"}, options, fn)
+}
+
+func (p *Pool[T]) do(ctx context.Context, s *shards.Shard, l label, options []Option, fn func(context.Context, T) error) error {
 	c := newCall(p.db, s, options)
-	return c.between(ctx, func() error { return p.transact(ctx, c, fn) })
+	return c.between(ctx, func() error { return p.transact(ctx, c, l, fn) })
 }
 
 // transact runs a transaction without regard to barriers.
-func (p *Pool[T]) transact(ctx context.Context, c *call, fn func(context.Context, T) error) error {
+func (p *Pool[T]) transact(ctx context.Context, c *call, l label, fn func(context.Context, T) error) error {
 	if err := p.check(c.settings); err != nil {
 		return err
 	}
@@ -36,8 +41,10 @@ func (p *Pool[T]) transact(ctx context.Context, c *call, fn func(context.Context
 		}
 		return p.bind(tx, conn, fn), nil
 	}
-	return c.run(ctx, func() error {
-		return c.retry(func() error { return c.attempt(p.beginsOnConn, begin) })
+	return l.trace(ctx, c.shard, func(ctx context.Context) error {
+		return c.run(ctx, func() error {
+			return c.retry(func() error { return c.attempt(p.beginsOnConn, begin) })
+		})
 	})
 }
 
@@ -45,16 +52,16 @@ func (p *Pool[T]) transact(ctx context.Context, c *call, fn func(context.Context
 func (p *Pool[T]) Poll(ctx context.Context, s *shards.Shard, fn func(context.Context, T) (int, error), options ...Option) error {
 	return p.repeat(ctx, s, options, func(ctx context.Context) (bool, error) {
 		var items int
-		err := p.Do(ctx, s, func(ctx context.Context, tx T) (err error) {
+		err := p.do(ctx, s, label{kind: "poll", items: &items}, options, func(ctx context.Context, tx T) (err error) {
 			items, err = fn(ctx, tx)
 			return err
-		}, options...)
+		})
 		if err != nil {
 			return false, err
 		}
 		s.AddLoad(items)
 		return items > 0, nil
-	})
+	}, idleBackoff((*worker.Shard)(s), options))
 }
 
 // Claim shuts out the earlier owners of the shard's keys, as the first [Pool.Do] would. Only [Pool.Commit] needs it. After its first
@@ -78,7 +85,7 @@ func (p *Pool[T]) Commit(ctx context.Context, s *shards.Shard, tx T, fn func(con
 	c, t, admitted := newCall(p.db, s, options), p.bind(tx, nil, fn), false
 	err := c.between(ctx, func() error {
 		admitted = true
-		return p.commit(ctx, c, t)
+		return label{kind: "do"}.trace(ctx, c.shard, func(ctx context.Context) error { return p.commit(ctx, c, t) })
 	})
 	if !admitted {
 		_ = t.Rollback(context.WithoutCancel(ctx))

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/shards"
+	"github.com/weir-project/weir/shards/internal/worker"
 	"github.com/weir-project/weir/shards/shardstest"
 )
 
@@ -27,7 +28,7 @@ func TestWakerReachesExactlyTheOwnerAndLosesNoSignal(t *testing.T) {
 				default:
 				}
 				return false, nil
-			})
+			}, idleBackoff((*worker.Shard)(s), nil))
 		}
 		drain := func() (names []string) {
 			synctest.Wait()

@@ -657,6 +657,11 @@ var catalog = []section{
 			"Correct the function or its [query](shards/cursors.md#query-the-events).",
 		},
 		{
+			"SHARD_SCHEDULE_MISUSED",
+			"A schedule has an invalid name, interval or start, or its shard could have keys that have reached different periods.",
+			"Follow the message, and see the [rules for schedules](shards/tenants.md#run-a-job-for-each-period).",
+		},
+		{
 			"SHARD_CURSOR_UNSAFE",
 			"Weir cannot tell when the ids of a cursor's table are settled, so the cursor could skip events.",
 			"Follow the message, or take the ids from a [counter](shards/cursors.md#ids-from-a-counter).",

@@ -52,6 +52,13 @@ VALUES (${group}, ':barrier', -2, ${barrier}, 0, ${attempt})`
 WHERE group_name = ${group} AND cursor_name = ':barrier' AND shard_count = -2 AND shard = ${barrier} AND last_id <> ${attempt}`
 )
 
+// These statements read the clock for a schedule. The same page has them.
+const (
+	clockPostgres = `SELECT floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint`
+	clockMySQL    = `SELECT TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6)) DIV 1000`
+	clockSQLite   = `SELECT CAST(round((julianday('now') - 2440587.5) * 86400000) AS INTEGER)`
+)
+
 // These statements read the table of events and its writers. The same page has them.
 const (
 	eventsPostgresCatalog = `WITH RECURSIVE below(id) AS (

@@ -27,6 +27,8 @@ type progress struct {
 	last    atomic.Int64 // maintained only if there is a deadline
 	reports atomic.Uint64
 
+	awakeLoops atomic.Int32 // see Shard.Sleep
+
 	// pollFailure is set from the error of a poll until the next progress.
 	pollFailure atomic.Pointer[pollFailure]
 }

@@ -26,8 +26,9 @@ type Worker struct {
 	// OnBarrier is the group's action, and ArrivalValue returns the value with which polls arrive. Either may be nil.
 	OnBarrier    func(context.Context, *Shard, *Action) error
 	ArrivalValue func(context.Context, *Shard) (string, error)
-	// ForbidDDL is for package shardsql.
-	ForbidDDL bool
+	// ForbidDDL, Resizable and Trace are for package shardsql. Trace may be nil.
+	ForbidDDL, Resizable bool
+	Trace                Tracer
 	// Store is nil unless the worker asks for failsafe mode.
 	Store *Store
 	// Admit is called before each handler. It may end the worker's context, and the handler is then not called.
@@ -51,6 +52,16 @@ type Worker struct {
 	refuted   atomic.Pointer[lapse] // see InFailsafe
 	transacts atomic.Bool
 	advances  atomic.Bool
+}
+
+// Tracer is shards.Tracer.
+type Tracer func(ctx context.Context, s *Shard, kind, name string) (context.Context, func(Outcome))
+
+// Outcome is shards.Outcome.
+type Outcome struct {
+	Err   error
+	Items int
+	Idle  bool
 }
 
 // NoteTransactions records that the worker's handlers use fenced transactions.
