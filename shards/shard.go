@@ -44,6 +44,21 @@ var ErrNotOwner = worker.ErrNotOwner
 // ErrNoProgress is the [context.Cause] of a handler that was canceled because it has missed Config.ProgressDeadline.
 var ErrNoProgress = worker.ErrNoProgress
 
+// These are the [context.Cause] of a handler that the cluster has told to stop. It owns the shard until it returns. A handler sees only
+// its first cause, and a shard that is removed while it has no owner calls no handler, so do not rely on seeing a removal.
+var (
+	// ErrMoved means that the work continues with another owner, after a move, a split or a merge.
+	ErrMoved = worker.ErrMoved
+	// ErrPaused means that the group is paused.
+	ErrPaused = worker.ErrPaused
+	// ErrParked means that the shard is parked.
+	ErrParked = worker.ErrParked
+	// ErrShardRemoved means that the named shard has been dropped.
+	ErrShardRemoved = worker.ErrShardRemoved
+	// ErrGroupRemoved means that the whole group is being removed.
+	ErrGroupRemoved = worker.ErrGroupRemoved
+)
+
 func (s *Shard) state() *worker.Shard { return (*worker.Shard)(s) }
 
 // Group returns the name of the shard's group.

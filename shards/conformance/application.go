@@ -14,6 +14,7 @@ type settings map[string]any
 // The events of the worker's callbacks.
 const (
 	onHandler = "handler"
+	onStopped = "stopped"
 	onWarmUp  = "warm-up"
 	onDiscard = "discard"
 	onClaim   = "claim"

@@ -2,6 +2,7 @@ package conformance
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -20,6 +21,7 @@ func handlerChecks() []check {
 		{"handler-fatal", "A fatal error parks the shard.", nil, checkFailure("fatal", "HANDLER_FAILED")},
 		{"handler-panic", "A panic fails only its shard.", nil, checkPanic},
 		{"canceled-error", "An error after a stop order is no failure.", nil, checkCanceledError},
+		{"stop-cause", "A handler learns the cause in its stop order, and takes no other stop for a removal.", nil, checkStopCause},
 		{"stuck", "A handler without progress is reported and stopped.", deadline, checkStuck},
 		{"retrying", "After a failure without progress, the shard is stalled until it makes some.", nil, checkRetrying},
 		{"load", "Heartbeats carry the total load.", nil, checkLoad},
@@ -67,6 +69,23 @@ func checkCanceledError(t *trial) {
 	t.forbid("sent a final report while the handler was running", func() bool { return t.countReports(token, true) > 0 })
 	t.reply(onHandler, "0", "fail")
 	t.awaitReason(token, "")
+}
+
+func checkStopCause(t *trial) {
+	// The last is a cause of a later release.
+	for cause, want := range []string{"", "move", "pause", "park", "shard-removed", "group-removed", ""} {
+		shard := strconv.Itoa(cause)
+		token := t.own(shard)
+		t.do(func() {
+			t.index++
+			order := &weirv1.Order{Kind: stop, Dispatcher: t.dispatcherOf(token), Epoch: token, StopCause: weirv1.StopCause(cause)}
+			t.sendOrders(&weirv1.Orders{Term: t.term, Index: t.index, Orders: []*weirv1.Order{order}})
+		})
+		if got := t.awaitCall(onStopped, shard).Get("cause"); got != want {
+			t.fail("the handler has seen the cause %q for the stop cause %d, instead of %q", got, cause, want)
+		}
+		t.awaitReason(token, "")
+	}
 }
 
 // progressOf returns the latest entry for a token, or nil.

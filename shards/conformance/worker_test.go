@@ -210,5 +210,9 @@ func (w *goWorker) handle(ctx context.Context, s *shards.Shard) error {
 			left -= cost
 		}
 	}
-	return nil
+	causes := map[error]string{
+		shards.ErrMoved: "move", shards.ErrPaused: "pause", shards.ErrParked: "park",
+		shards.ErrShardRemoved: "shard-removed", shards.ErrGroupRemoved: "group-removed",
+	}
+	return w.ask(context.WithoutCancel(ctx), "stopped?shard="+s.Name()+"&cause="+causes[context.Cause(ctx)])
 }

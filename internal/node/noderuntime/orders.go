@@ -57,8 +57,9 @@ func (inc *Incarnation) applyOrder(o *fsm.Order) *Placement {
 	case fsm.OrderStart:
 		inc.start(pair, &o.Work)
 	case fsm.OrderStop:
-		if inc.table.Stop(pair) {
-			return inc.active[pair]
+		if p := inc.active[pair]; inc.table.Stop(pair) && p != nil {
+			p.stopCause.Store(uint32(o.Cause))
+			return p
 		}
 	case fsm.OrderWarmUp: // this is no placement, so the workload's Extension handles it
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync/atomic"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -33,6 +34,8 @@ type Placement struct {
 	contexts               func() (hard, soft context.Context) // the arguments of Runner.Run
 	cancelHard, cancelSoft context.CancelCauseFunc
 
+	stopCause atomic.Uint32
+
 	// Guarded by inc.mu.
 	ran       bool             // the runner has called Running
 	sent      session.Progress // the progress that was last sent in this session
@@ -56,6 +59,9 @@ func newPlacement(inc *Incarnation, pair session.Pair, work *fsm.Work, resource 
 
 // stop cancels the runner's soft context.
 func (p *Placement) stop() { p.cancelSoft(errStopped) }
+
+// StopCause returns the cause in the order that has canceled the soft context, or zero.
+func (p *Placement) StopCause() fsm.StopCause { return fsm.StopCause(p.stopCause.Load()) }
 
 // Drop cancels both of the runner's contexts. The runtime calls it when the incarnation ends. A runner may call it too, to
 // interrupt its own work when a stop takes too long.

@@ -24,8 +24,32 @@ const (
 // ErrNotOwner matches every [LostError].
 var ErrNotOwner = errors.New("this worker no longer owns the shard")
 
-// ErrStopping cancels a handler that still owns its shard.
-var ErrStopping = errors.New("the shard is being moved, paused or removed")
+// These cancel a handler that still owns its shard.
+var (
+	ErrMoved        = errors.New("the shard is being moved or resized")
+	ErrPaused       = errors.New("the shard's group is being paused")
+	ErrParked       = errors.New("the shard is being parked")
+	ErrShardRemoved = errors.New("the shard is being removed")
+	ErrGroupRemoved = errors.New("the shard's group is being removed")
+	errStopping     = errors.New("the shard is being stopped")
+)
+
+func stopError(cause fsm.StopCause) error {
+	switch cause {
+	case fsm.StopMove:
+		return ErrMoved
+	case fsm.StopPause:
+		return ErrPaused
+	case fsm.StopPark:
+		return ErrParked
+	case fsm.StopShardRemoved:
+		return ErrShardRemoved
+	case fsm.StopGroupRemoved:
+		return ErrGroupRemoved
+	default: // the server is of an earlier or a later release
+		return errStopping
+	}
+}
 
 // ErrNoProgress cancels a handler that has missed its progress deadline.
 var ErrNoProgress = errors.New("the handler has missed its progress deadline")

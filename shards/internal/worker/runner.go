@@ -61,7 +61,7 @@ func (r *runner) Run(_, soft context.Context) noderuntime.FinalReport {
 	go r.call(ctx, returned) //nolint:contextcheck // a handler inherits the values of the worker's context
 	r.watch(ctx, soft, lapsed)
 	if r.Check() == nil {
-		cancel(ErrStopping)
+		cancel(stopError(r.placement.StopCause()))
 	}
 	report := r.await(returned, lapsed, endCalls)
 	if empty := r.worker.census.end(r.Shard, report); empty && soft.Err() != nil {
