@@ -110,6 +110,7 @@ BUGS = {
     "handler-fatal": ("fatal=false", ("runner", ", fatal=isinstance(error, Fatal)", "")),
     "handler-panic": (NO_REPORT, ("calls", "except BaseException", "except Exception")),
     "canceled-error": ('instead of ""', ("runner", "not isinstance(error, Fatal)", "error is None")),
+    "stop-cause": ("has seen the cause", ("placements", "get(order.stop_cause)", "get(order.stop_cause or 4)")),
     "stuck": ("HANDLER_STUCK", ("runner", "self._config.progress_deadline or math.inf", "math.inf")),
     "retrying": ("HANDLER_RETRYING", omit("runner", "self._doubt_if_retrying()")),
     "load": ("total load", ("placements", "rows=load", "rows=1")),

@@ -59,6 +59,7 @@ def steps(shard, reply):
         if shard.stopping.is_set():
             left -= cost
         yield
+    ask("stopped", shard=shard.name, cause=shard.stop_cause.name.lower().replace("_", "-") if shard.stop_cause else "")
 
 
 def next_barrier(shard, found):

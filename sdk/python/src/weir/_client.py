@@ -1,10 +1,10 @@
-"""Requests a group's barriers, and reads its watermark."""
+"""Declares a group's shards, requests its barriers, and reads its watermark."""
 
 import asyncio
 import math
 import os
 import time
-from collections.abc import Generator
+from collections.abc import Awaitable, Callable, Generator, Iterable
 from typing import Any, TypeVar
 
 from weir._api import Servers, backoff, is_retryable, new_header
@@ -14,6 +14,7 @@ from weir._errors import BarrierCanceled, WeirError
 from weir._lease import now
 from weir._runtime import require_grpc, require_process
 from weir.v1 import group_barriers_pb2 as pb
+from weir.v1.groups_pb2 import GetGroupRequest, GetGroupResponse, SetShardsRequest, SetShardsResponse
 
 T = TypeVar("T")
 # Yields before each further call to the servers, so that a task can be cancelled there.
@@ -69,6 +70,22 @@ class _Requests:
             failures += 1
             time.sleep(backoff(failures, 0.1, 0.5))
             yield
+
+    def index(self, until: float) -> Calls[int]:
+        request = GetGroupRequest(name=self._group, settings_only=True)
+        response = yield from self._call("GetGroup", request, GetGroupResponse, until)
+        return int(response.header.index)
+
+    def set_shards(
+        self, names: Iterable[str], allow_drop: bool, dry_run: bool, seen_index: int, until: float,
+    ) -> Calls[SetShardsResponse]:
+        if names is None or isinstance(names, (str, bytes)):  # protobuf would take None for an empty list
+            raise TypeError(f"the names of the shards must be a list of strings, not {names!r}")
+        request = SetShardsRequest(
+            header=new_header(), group=self._group, shards=names, allow_drop=allow_drop, dry_run=dry_run,
+            seen_index=seen_index,
+        )
+        return self._call("SetShards", request, SetShardsResponse, until)
 
     def request_barrier(self, name: str, deadline: float | None, until: float) -> Calls[Barrier]:
         if deadline is not None and not deadline > 0:
@@ -133,7 +150,7 @@ async def _suspend(calls: Calls[T]) -> T:
 
 
 class Client:
-    """Requests the barriers of the group in its `Config`, and reads its watermark. Any thread may use it.
+    """Declares the shards of the group in its `Config`, requests barriers and reads the watermark, in any thread.
 
     Each method raises TimeoutError after `timeout` seconds. A request or a cancellation may then still take effect.
     """
@@ -149,6 +166,25 @@ class Client:
 
     def __exit__(self, *_: object) -> None:
         self.close()
+
+    def set_shards(
+        self, names: Iterable[str], *, allow_drop: bool = False, dry_run: bool = False, timeout: float | None = 30.0,
+    ) -> SetShardsResponse:
+        """Adds the named shards that the group lacks, and returns the difference. The call is idempotent.
+
+        Only `allow_drop` removes the shards that are not listed, which a worker's certificate may not do. If others may
+        add shards meanwhile, drop with `sync_shards` instead.
+        """
+        return _block(self._requests.set_shards(names, allow_drop, dry_run, 0, _until(timeout)))
+
+    def sync_shards(
+        self, list_names: Callable[[], Iterable[str]], *, allow_drop: bool = False, dry_run: bool = False,
+        timeout: float | None = 30.0,
+    ) -> SetShardsResponse:
+        """Is `set_shards` for the result of a function, and drops no shard that is created after that was called."""
+        until = _until(timeout)
+        seen = _block(self._requests.index(until))
+        return _block(self._requests.set_shards(list_names(), allow_drop, dry_run, seen, until))
 
     def request_barrier(self, name: str, *, deadline: float | None = None, timeout: float | None = None) -> Barrier:
         """Opens a barrier, and waits for it like `wait_barrier`. A name that the group remembers is the same barrier.
@@ -188,6 +224,19 @@ class AsyncClient:
 
     async def __aexit__(self, *_: object) -> None:
         self.close()
+
+    async def set_shards(
+        self, names: Iterable[str], *, allow_drop: bool = False, dry_run: bool = False, timeout: float | None = 30.0,
+    ) -> SetShardsResponse:
+        return await _suspend(self._requests.set_shards(names, allow_drop, dry_run, 0, _until(timeout)))
+
+    async def sync_shards(
+        self, list_names: Callable[[], Awaitable[Iterable[str]]], *, allow_drop: bool = False, dry_run: bool = False,
+        timeout: float | None = 30.0,
+    ) -> SetShardsResponse:
+        until = _until(timeout)
+        seen = await _suspend(self._requests.index(until))
+        return await _suspend(self._requests.set_shards(await list_names(), allow_drop, dry_run, seen, until))
 
     async def request_barrier(
         self, name: str, *, deadline: float | None = None, timeout: float | None = None,

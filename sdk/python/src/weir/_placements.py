@@ -8,6 +8,7 @@ from weir._config import check_count
 from weir._lease import Period, now
 from weir._runner import Handlers, Runner
 from weir._shard import Ownership, Shard, Tenure, ownership_of, participant_of
+from weir._stopping import StopCause
 from weir._warmup import WarmUps
 from weir.v1 import session_pb2 as pb
 
@@ -17,6 +18,7 @@ MAX_PROGRESS_ENTRIES = 256
 # wait for the next round, so that they do not hold up a heartbeat.
 STARTS_FOR = 0.1
 RETRANSMIT_EVERY = 0.5
+STOP_CAUSES = {cause.value: cause for cause in StopCause}
 
 
 def pair_hash(dispatcher: int, epoch: int) -> int:
@@ -132,6 +134,8 @@ class Placements:
             pair = (order.dispatcher, order.epoch)
             placement = self._tracked.setdefault(pair, Placement(*pair, order.work))
             if order.kind == pb.ORDER_KIND_STOP:
+                if placement.runner and not placement.runner.shard.stopping.is_set():
+                    placement.runner.shard.stop_cause = STOP_CAUSES.get(order.stop_cause)
                 placement.stop("")
 
     def on_report_ack(self, ack: pb.ReportAck) -> None:

@@ -3,8 +3,17 @@
 import threading
 from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from typing import NamedTuple
 
 from weir._worker import has_failed_worker, running_workers
+
+
+class Metric(NamedTuple):
+    """A gauge or a counter. Each series has its labels and its value."""
+
+    name: str
+    counter: bool
+    series: list[tuple[dict[str, str], float]]
 
 
 def serve_probes(port: int, host: str = "") -> ThreadingHTTPServer:
@@ -18,16 +27,24 @@ def _quote(value: str) -> str:
     return '"' + value.replace("\\", "\\\\").replace('"', '\\"').replace("\n", "\\n") + '"'
 
 
-def _format_metrics() -> str:
-    families: dict[str, dict[str, float]] = {}
+def metrics() -> list[Metric]:
+    """Returns the current metrics of the process's workers, for a collector in the application's own registry."""
+    # A worker can be waiting for the name of another, and a duplicate series would fail the whole scrape.
+    families: dict[str, dict[tuple[str, str], tuple[dict[str, str], float]]] = {}
     for worker in running_workers():
         for (name, reason), value in worker.metrics().items():
-            labels = f"group={_quote(worker.group)},node={_quote(worker.node)}"
-            families.setdefault(name, {})[labels + (f",reason={_quote(reason)}" if reason else "")] = value
+            labels = {"group": worker.group, "node": worker.node, **({"reason": reason} if reason else {})}
+            families.setdefault(name, {})[worker.node, reason] = (labels, value)
+    return [Metric(name, name.endswith("_total"), list(series.values())) for name, series in families.items()]
+
+
+def _format_metrics() -> str:
     lines = []
-    for name, samples in families.items():
-        lines.append(f"# TYPE {name} {'counter' if name.endswith('_total') else 'gauge'}\n")
-        lines += [f"{name}{{{labels}}} {value}\n" for labels, value in samples.items()]
+    for metric in metrics():
+        lines.append(f"# TYPE {metric.name} {'counter' if metric.counter else 'gauge'}\n")
+        for labels, value in metric.series:
+            pairs = ",".join(f"{name}={_quote(text)}" for name, text in labels.items())
+            lines.append(f"{metric.name}{{{pairs}}} {value}\n")
     return "".join(lines)
 
 

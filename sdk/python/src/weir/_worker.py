@@ -272,7 +272,8 @@ class Worker:
             cluster=registered.cluster, node=self.node, lease=registered.lease_ms / 1000,
             max_write=self._config.max_write, progress_deadline=self._config.progress_deadline,
             wake=self._waker.wake, forbid_ddl=self._config.forbid_ddl,
-            watchers=_watchers(self._config), arrival_value=self._config.arrival_value,
+            watchers=_watchers(self._config),
+            resizable=self._config.resizable, trace=self._config.trace, arrival_value=self._config.arrival_value,
         )
         self._lapses += self._incarnation.lapses if self._incarnation else 0
         previous = self._pace()

@@ -4,6 +4,7 @@ import asyncio
 import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, asynccontextmanager
+from datetime import datetime, timedelta
 from functools import partial
 from typing import Any, Generic, TypeVar
 
@@ -16,6 +17,7 @@ from weir._sql.caught import handled_by_task
 from weir._sql.cursor import Cursor
 from weir._sql.fenced import Fence
 from weir._sql.polling import Waker
+from weir._sql.schedule import Period
 
 H = TypeVar("H")
 T = TypeVar("T")
@@ -72,6 +74,14 @@ class AsyncFence(Generic[H]):
             self._fence.consume, shard, name, batch, interval, table=table, column=column, wake_on=wake_on,
             arrive=arrive,
         ))
+
+    async def every(
+        self, shard: Shard, name: str, function: Callable[[H, Period], Awaitable[object]], *, interval: timedelta,
+        since: datetime, arrive: bool = True,
+    ) -> None:
+        """Awaits `function` for each period, and commits its work exactly once; see `Database.every`."""
+        job = bridge.blocking(function)
+        await self._call(partial(self._fence.every, shard, name, job, interval=interval, since=since, arrive=arrive))
 
     async def _call(self, function: Callable[[], T]) -> T:
         await asyncio.sleep(0)  # a cancellation that has waited for the previous transaction arrives here

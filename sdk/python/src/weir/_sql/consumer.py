@@ -16,6 +16,7 @@ from weir._sql.horizon import Horizon
 from weir._sql.positions import Inherited, Position
 
 TABLE = "weir_shard_cursor"
+NAME = r"[A-Za-z0-9_.-]{1,64}"
 # Limits the rows that one statement names.
 BATCH = 500
 # Stands for a cursor that has rows but no origin. It is not random, so that a backup from that time still has it.
@@ -52,10 +53,11 @@ def create_table(link: Link) -> str | None:
 
 
 class Consumer:
-    def __init__(self, name: str) -> None:
-        if not re.fullmatch(r"[A-Za-z0-9_.-]{1,64}", name):
+    def __init__(self, name: str, is_schedule: bool = False) -> None:
+        if not re.fullmatch(NAME, name):
             raise misused(f"{name!r} cannot name a cursor; use 1 to 64 letters, digits, dots, hyphens or underscores")
-        self._name = name
+        self._name = f"job:{name}" if is_schedule else name
+        self._listed_as = f"-job.{name}" if is_schedule else f".{name}"
         # These rows have no writer while the owner can commit, because its claim has fenced them.
         self._inherited: Inherited | None = None
         self._expected: Position | None = None  # in the shard's own row
@@ -122,7 +124,7 @@ class Consumer:
 
     def _listed(self, link: Link) -> str:
         """Names the cursor for the cluster, with the kind of database: a group may start afresh at another kind."""
-        return f"{link.kind}.{self._name}"
+        return link.kind + self._listed_as
 
     def _values(self, link: Link, count: int, shards: Sequence[str] = ()) -> dict[str, object]:
         return {"cursor": link.literal(self._name), "count": count, "shards": link.literals(shards)}

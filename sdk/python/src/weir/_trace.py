@@ -1,0 +1,61 @@
+"""Wraps each fenced transaction in the context manager of `Config.trace`."""
+
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager, nullcontext
+from contextvars import ContextVar
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from weir._shard import Shard
+
+
+@dataclass
+class Transaction:
+    """Describes a transaction for `Config.trace`. Read `items` and `idle` once it has ended."""
+
+    kind: str
+    """Is "do", "poll", "consume", "every" or "once"."""
+    name: str = ""
+    """The name of the cursor, the schedule or the barrier."""
+    items: int = 0
+    """The number of items, events or periods that it has committed."""
+    idle: bool = False
+    """A poll has committed without finding work."""
+
+
+Tracer = Callable[["Shard", Transaction], AbstractContextManager[object]]
+
+# A poll reaches its transaction through `run`, which a subclass may override, so no argument can carry this.
+_next: ContextVar[Transaction | None] = ContextVar("weir_next_transaction", default=None)
+
+
+@contextmanager
+def labeled(kind: str, name: str = "") -> Iterator[Transaction]:
+    """Describes the next transaction of the block."""
+    transaction = Transaction(kind, name)
+    _next.set(transaction)
+    try:
+        yield transaction
+    finally:
+        _next.set(None)
+
+
+def traced(tracer: Tracer | None, shard: "Shard") -> AbstractContextManager[None]:
+    return _traced(tracer, shard) if tracer else nullcontext()
+
+
+@contextmanager
+def _traced(tracer: Tracer, shard: "Shard") -> Iterator[None]:
+    transaction = _next.get() or Transaction("do")
+    _next.set(None)
+    failure = None
+    with tracer(shard, transaction):
+        try:
+            yield
+        except BaseException as error:
+            failure, transaction.items = error, 0
+            raise
+        transaction.idle = transaction.kind not in ("do", "once") and transaction.items <= 0
+    if failure:  # the tracer has swallowed it, which would make a rollback look like a commit
+        raise failure
