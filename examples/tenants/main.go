@@ -1,0 +1,62 @@
+// Tenants has one shard for each tenant, with an outbox and a schedule of invoices; see README.md.
+package main
+
+import (
+	"context"
+	"flag"
+	"log"
+	"net"
+	"net/http"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+	"go.opentelemetry.io/otel"
+
+	"github.com/weir-project/weir/shards"
+	"github.com/weir-project/weir/shards/shardpgx"
+)
+
+const group = "tenants"
+
+func main() {
+	address := flag.String("listen", "127.0.0.1:8080", "the address for sign-ups and metrics")
+	period := flag.Duration("period", 24*time.Hour, "the interval of the invoices")
+	lease := flag.Duration("lease", shards.DefaultLease, "how long the tenants of a paused worker wait")
+	flag.Parse()
+	ctx, _ := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	db, err := shardpgx.Open(os.Getenv("DATABASE_URL"))
+	if err != nil {
+		log.Fatal(err)
+	}
+	db.SetMaxOpenConns(8)
+	db.SetMaxIdleConns(8)
+	items := newItemCounter()
+	config := shards.Config{Group: group, Lease: *lease, ProgressDeadline: time.Minute, Trace: traceWith(otel.Tracer("tenants"), items)}
+	api, err := config.NewClient()
+	if err != nil {
+		log.Fatal(err)
+	}
+	accounts := &accounts{db: db, api: api}
+	if err := accounts.declare(ctx); err != nil { // an earlier process may have ended in the middle of a sign-up
+		log.Printf("declare the tenants: %v", err)
+	}
+
+	prometheus.MustRegister(workerMetrics{}, items)
+	http.Handle("GET /metrics", promhttp.Handler())
+	http.Handle("PUT /tenants/{name}", accounts.change("INSERT INTO tenants VALUES ($1) ON CONFLICT DO NOTHING"))
+	http.Handle("DELETE /tenants/{name}", accounts.change("DELETE FROM tenants WHERE name = $1"))
+	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", *address)
+	if err != nil {
+		log.Fatal(err)
+	}
+	log.Printf("listening on %s", listener.Addr())
+	go func() { log.Fatal((&http.Server{ReadHeaderTimeout: 10 * time.Second}).Serve(listener)) }()
+
+	if err := shards.Run(ctx, config, newHandler(db, *period)); err != nil {
+		log.Fatal(err)
+	}
+}

@@ -1,0 +1,24 @@
+CREATE TABLE tenants (
+    name      text PRIMARY KEY,
+    signed_up timestamptz NOT NULL DEFAULT now()
+);
+
+-- The outbox. An event stays after its delivery, and is billed in the period that invoiced_at ends.
+CREATE TABLE events (
+    id          bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
+    tenant      text NOT NULL,
+    payload     text NOT NULL,
+    created     timestamptz NOT NULL DEFAULT now(),
+    delivered   boolean NOT NULL DEFAULT false,
+    invoiced_at timestamptz
+);
+CREATE INDEX ON events (tenant, id) WHERE NOT delivered;
+CREATE INDEX ON events (tenant) WHERE invoiced_at IS NULL AND delivered;
+
+-- This table has no unique key, to show that the schedule alone prevents a second invoice for a period.
+CREATE TABLE invoices (
+    tenant       text NOT NULL,
+    period_start timestamptz NOT NULL,
+    period_end   timestamptz NOT NULL,
+    events       int NOT NULL
+);

@@ -1,0 +1,54 @@
+package main
+
+import (
+	"context"
+	"database/sql"
+	"encoding/json"
+	"log"
+	"net/http"
+	"regexp"
+
+	"github.com/weir-project/weir/api/client"
+)
+
+// validName keeps a name that Weir would reject out of the table, where it would make every later declaration fail.
+var validName = regexp.MustCompile(`^[a-z0-9-]{1,63}$`)
+
+// accounts changes the table of tenants, and tells Weir the result.
+type accounts struct {
+	db  *sql.DB
+	api *client.Client
+}
+
+// change runs a statement for the tenant in the request's path. After an error, the client repeats the request.
+func (a *accounts) change(statement string) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		name := r.PathValue("name")
+		if !validName.MatchString(name) {
+			http.Error(w, "use 1 to 63 lower-case letters, digits or hyphens", http.StatusBadRequest)
+			return
+		}
+		_, err := a.db.ExecContext(r.Context(), statement, name)
+		if err == nil {
+			err = a.declare(r.Context())
+		}
+		if err != nil {
+			log.Printf("change a tenant: %v", err)
+			http.Error(w, "try again", http.StatusServiceUnavailable)
+		}
+	}
+}
+
+func (a *accounts) declare(ctx context.Context) error {
+	_, err := a.api.SyncShards(ctx, group, a.list, client.DropUnlisted())
+	return err
+}
+
+func (a *accounts) list(ctx context.Context) (names []string, err error) {
+	var array []byte
+	if err := a.db.QueryRowContext(ctx, "SELECT coalesce(json_agg(name), '[]') FROM tenants").Scan(&array); err != nil {
+		return nil, err
+	}
+	err = json.Unmarshal(array, &names)
+	return names, err
+}
