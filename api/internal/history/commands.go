@@ -27,6 +27,10 @@ func describeCommand(p *fsm.Proposal, f *fsm.Facts, previousMS int64) routedEven
 	case *fsm.Tick, *fsm.AdvanceCheckpoint, *fsm.AnnounceServer, *fsm.ReserveChangefeed, *fsm.AdvanceCleanup, *fsm.RecordVerdict,
 		*fsm.RecordComparison, *fsm.RecordStamps, *fsm.RecordCursors:
 		return routedEvent{} // routine, or one step of a request
+	case *fsm.ChangeShards:
+		if len(c.Add)+len(c.Remove)+len(c.Park) == 0 {
+			return routedEvent{}
+		}
 	case *fsm.RequestBarrier:
 		return routedEvent{} // an application may request one every second, which would displace all other requests
 	case *fsm.ReconcileTables:
@@ -157,7 +161,7 @@ func describeGroupOrNodeRequest(command fsm.Command) *event {
 	case *fsm.CreateGroup:
 		return aboutGroup(c.Name, "was created with "+plural(int(c.Count)+len(c.Shards), "shard"))
 	case *fsm.ChangeShards:
-		return aboutGroup(c.Group, "changed its shards"+settings(c, "group"))
+		return describeShardChange(c)
 	case *fsm.UpdateGroup:
 		return aboutGroup(c.Name, "got new settings"+settings(c, "name"))
 	case *fsm.ResizeGroup:
@@ -166,9 +170,11 @@ func describeGroupOrNodeRequest(command fsm.Command) *event {
 		}
 		return aboutGroup(c.Name, "began a resize to "+plural(int(c.Count), "shard"))
 	case *fsm.PauseGroup:
-		return aboutGroup(c.Name, "was paused")
+		e := aboutGroup(c.Name, "was paused")
+		e.Reason = fsm.GroupPaused.String() // see StopRequest
+		return e
 	case *fsm.ResumeGroup:
-		return aboutGroup(c.Name, "was resumed"+settings(c, "name"))
+		return describeResume(c)
 	case *fsm.RemoveGroup:
 		return aboutGroup(c.Name, "was removed")
 	case *fsm.CancelBarrier:

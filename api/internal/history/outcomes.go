@@ -3,6 +3,7 @@ package history
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -95,8 +96,8 @@ func describeFailure(view *fsm.View, id fsm.TableID, p *fsm.PlacementRecord) *ev
 // operatorBatch is the finished operators that share one event.
 type operatorBatch struct {
 	first fsm.Operator
-	// subjects is a set, because a dispatcher can fail over several times between two events.
-	subjects map[fsm.DispatcherID]bool
+	// subjects has the name of each dispatcher's table or shard. A dispatcher can fail over several times between two events.
+	subjects map[fsm.DispatcherID]string
 	lostNode fsm.NodeName // set for a failover
 }
 
@@ -120,12 +121,12 @@ func operators(view *fsm.View, times entryTimes) (events []routedEvent) {
 		id := identity{op.Kind, op.Result, op.By, op.Changefeed, op.From, op.To, lostNode}
 		b := seen[id]
 		if b == nil {
-			b = &operatorBatch{lostNode: lostNode, subjects: map[fsm.DispatcherID]bool{}}
+			b = &operatorBatch{lostNode: lostNode, subjects: map[fsm.DispatcherID]string{}}
 			seen[id] = b
 			batches = append(batches, b)
 		}
 		b.first = op
-		b.subjects[op.Dispatcher] = true
+		b.subjects[op.Dispatcher] = op.Table
 	}
 	for _, b := range batches {
 		e := b.describe(view)
@@ -167,6 +168,9 @@ func (b *operatorBatch) describe(view *fsm.View) routedEvent {
 		}
 		e := about(op.Changefeed, text)
 		e.Kind, e.Node, e.Index = kindNode, string(b.lostNode), op.Ended
+		if isGroup {
+			e.Shards = boundShards(b.names())
+		}
 		return routedEvent{e, nodeLane}
 	}
 	var table string
@@ -192,6 +196,14 @@ func (b *operatorBatch) describe(view *fsm.View) routedEvent {
 		e.Severity, e.Reason, e.Cause = warning, op.Reason, fsm.DisplayText(op.Detail)
 	}
 	return routedEvent{e, operatorLane}
+}
+
+// names returns those of the subjects, oldest first.
+func (b *operatorBatch) names() (names []string) {
+	for _, id := range slices.Sorted(maps.Keys(b.subjects)) {
+		names = append(names, b.subjects[id])
+	}
+	return names
 }
 
 func operatorVerb(op *fsm.Operator) string {

@@ -275,6 +275,6 @@ func BenchmarkOutcomes(b *testing.B) {
 }
 
 func TestANodeThatReturnsIsNoFailover(t *testing.T) {
-	batch := operatorBatch{first: fsm.Operator{To: "n1"}, subjects: map[fsm.DispatcherID]bool{1: true, 2: true}, lostNode: "n1"}
+	batch := operatorBatch{first: fsm.Operator{To: "n1"}, subjects: map[fsm.DispatcherID]string{1: "", 2: ""}, lostNode: "n1"}
 	require.Contains(t, batch.describe(fsm.New().View()).GetSummary(), "started 2 dispatchers again on node n1")
 }

@@ -1,0 +1,100 @@
+package history
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fsm"
+)
+
+// An event keeps no more names of shards than this, because its size counts against the rate limit of its lane.
+const (
+	maxShards     = 100
+	maxShardBytes = 2 << 10
+)
+
+// boundShards returns the first names that an event has room for.
+func boundShards(names []string) []string {
+	size := 0
+	for i, name := range names {
+		size += len(name)
+		if i == maxShards || size > maxShardBytes {
+			return names[:i]
+		}
+	}
+	return names
+}
+
+// shardList returns "shard a", "shards a, b" or, for many shards, their number.
+func shardList(names []string) string {
+	switch {
+	case len(names) == 1:
+		return "shard " + names[0]
+	case len(names) <= listedItems:
+		return "shards " + strings.Join(names, ", ")
+	default:
+		return plural(len(names), "shard")
+	}
+}
+
+func describeShardChange(c *fsm.ChangeShards) *event {
+	if len(c.Park) > 0 {
+		e := aboutGroup(c.Group, "parked "+shardList(c.Park))
+		e.Reason, e.Shards = fsm.ShardParked.String(), slices.Clone(boundShards(c.Park))
+		return e
+	}
+	var parts []string
+	if len(c.Add) > 0 {
+		parts = append(parts, "added "+shardList(c.Add))
+	}
+	if len(c.Remove) > 0 {
+		parts = append(parts, "dropped "+shardList(c.Remove))
+	}
+	return aboutGroup(c.Group, strings.Join(parts, ", and "))
+}
+
+func describeResume(c *fsm.ResumeGroup) *event {
+	switch {
+	case len(c.Shards) > 0:
+		e := aboutGroup(c.Name, "resumed "+shardList(c.Shards))
+		e.Shards = slices.Clone(boundShards(c.Shards))
+		return e
+	case c.Failed:
+		return aboutGroup(c.Name, "resumed its failed shards")
+	default:
+		return aboutGroup(c.Name, "was resumed")
+	}
+}
+
+// StopRequest returns whether a log entry has paused a group or parked some of its shards. The state no longer knows that once they
+// have been resumed. It returns 0 unless exactly one of the two is recorded.
+func (r *Recorder) StopRequest(group string, index uint64) (cause fsm.StopCause) {
+	causes := map[string]fsm.StopCause{fsm.GroupPaused.String(): fsm.StopPause, fsm.ShardParked.String(): fsm.StopPark}
+	for _, e := range r.eventsOfEntry(index) {
+		found := causes[e.GetReason()]
+		if found == 0 || e.GetKind() != kindRequest || e.GetGroup() != group || e.GetSeverity() != 0 {
+			continue
+		}
+		if cause != 0 && cause != found {
+			return 0
+		}
+		cause = found
+	}
+	return cause
+}
+
+// isHiddenByPause reports whether a concern still holds, although its group is paused and so reports nothing but that. A pause ends the
+// other problems of shards, which no longer run.
+func isHiddenByPause(view *fsm.View, c *weirv1.Concern) bool {
+	group, _ := view.Group(c.GetGroup())
+	if c.GetReason() != fsm.ShardParked.String() || group.Status != fsm.ChangefeedIsPaused {
+		return false
+	}
+	for shard := range view.Tables(group.ID) {
+		if shard.IsParked() && !shard.IsParkedOnRequest() {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,88 @@
+package history
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fsm"
+)
+
+// runShards starts a worker of group g, and runs the given shards on it.
+func (r *rig) runShards(worker fsm.NodeName, ids ...fsm.DispatcherID) {
+	inc := r.apply(&fsm.RegisterNode{Node: worker, Group: "g", LeaseMS: 3000, ClockClass: 1, Protocol: 1}).Incarnation
+	for _, id := range ids {
+		r.apply(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: id, To: worker})
+		row, _ := r.state.Dispatcher(id)
+		r.apply(&fsm.ReportPlacements{Node: worker, Incarnation: inc, Reports: []fsm.PlacementReport{
+			{PlacementPosition: fsm.PlacementPosition{Dispatcher: id, Epoch: row.Epoch}, What: fsm.ReportRunning},
+		}})
+	}
+}
+
+func TestAFailoverNamesItsShards(t *testing.T) {
+	r := newRig(t)
+	r.apply(&fsm.CreateGroup{Name: "g", Shards: []string{"acme", "beta", "core"}})
+	r.runShards("g/a", 1, 3)
+	lost, _ := r.state.Node("g/a")
+	r.apply(&fsm.ExpireNode{Node: lost.Name, Incarnation: lost.Incarnation, ExpectTick: lost.LastTick})
+	r.runShards("g/b", 3, 1, 2)
+	events := r.events(kindNode)
+	failover := events[len(events)-1]
+	require.Equal(t, "Group g failed over 2 shards from worker g/a to worker g/b.", failover.GetSummary())
+	require.Equal(t, []string{"acme", "core"}, failover.GetShards())
+}
+
+func TestRequestsForShardsAreSentences(t *testing.T) {
+	r := newRig(t)
+	r.apply(&fsm.CreateGroup{Name: "g", Shards: []string{"acme", "beta"}})
+	r.apply(&fsm.ChangeShards{Group: "g", Add: []string{"core", "dune"}, Remove: []string{"beta"}})
+	r.apply(&fsm.ChangeShards{Group: "g", Park: []string{"acme"}})
+	parkedAt := r.AppliedIndex()
+	r.apply(&fsm.ResumeGroup{Name: "g", Shards: []string{"acme"}})
+	r.apply(&fsm.PauseGroup{Name: "g"})
+	pausedAt := r.AppliedIndex()
+	r.apply(&fsm.ResumeGroup{Name: "g"})
+	var summaries []string
+	for _, e := range r.events(kindRequest) {
+		summaries = append(summaries, e.GetSummary())
+	}
+	require.Equal(t, []string{
+		"Group g added shards core, dune, and dropped shard beta.", "Group g parked shard acme.", "Group g resumed shard acme.",
+		"Group g was paused.", "Group g was resumed.",
+	}, summaries[len(summaries)-5:])
+	require.Equal(t, fsm.StopPark, r.StopRequest("g", parkedAt))
+	require.Equal(t, fsm.StopPause, r.StopRequest("g", pausedAt))
+	require.Zero(t, r.StopRequest("g", pausedAt+1))
+	require.Zero(t, r.StopRequest("other", pausedAt))
+}
+
+func TestAnEventKeepsABoundedListOfShards(t *testing.T) {
+	require.Len(t, boundShards(make([]string, 10_000)), maxShards)
+	long := strings.Repeat("x", maxShardBytes/2)
+	require.Len(t, boundShards([]string{long, long, long}), 2)
+}
+
+func TestAPauseDoesNotEndTheConcernOfAParkedShard(t *testing.T) {
+	r := newRig(t)
+	r.apply(&fsm.CreateGroup{Name: "g", Shards: []string{"acme"}})
+	inc := r.apply(&fsm.RegisterNode{Node: "g/a", Group: "g", LeaseMS: 3000, ClockClass: 1, Protocol: 1}).Incarnation
+	r.apply(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: 1, To: "g/a"})
+	row, _ := r.state.Dispatcher(1)
+	r.apply(&fsm.ReportPlacements{Node: "g/a", Incarnation: inc, Reports: []fsm.PlacementReport{
+		{PlacementPosition: fsm.PlacementPosition{Dispatcher: 1, Epoch: row.Epoch}, What: fsm.ReportStartFailed, Reason: "FATAL", Fatal: true},
+	}})
+	r.current = []*weirv1.Concern{{Reason: fsm.ShardParked.String(), Subject: "group g", Group: "g", Summary: "A shard is parked."}}
+	r.rounds(1)
+
+	r.apply(&fsm.PauseGroup{Name: "g"})
+	r.current = nil
+	r.rounds(2 * endedAfter)
+	require.Empty(t, r.events(kindResolved))
+
+	r.apply(&fsm.ResumeGroup{Name: "g", Shards: []string{"acme"}})
+	r.rounds(endedAfter)
+	require.Len(t, r.events(kindResolved), 1)
+}
