@@ -17,3 +17,12 @@ func (l *Leader) GroupRate(view *fsm.View, group fsm.ChangefeedID) (rate uint64,
 	}
 	return rate, clock.MinElapsed(r.began, now) >= 2*rateWindow
 }
+
+// ShardRate returns the load per second that a shard's owner counts, or 0 if this server does not know it.
+func (l *Leader) ShardRate(row fsm.Dispatcher) uint64 {
+	r := l.current()
+	if r == nil {
+		return 0
+	}
+	return r.rateOf(row, r.cfg.Clock.Now())
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"google.golang.org/grpc/metadata"
 
@@ -257,8 +258,12 @@ func (s *Server) checkRole(caller identity.Identity, method string) error {
 	case !listed:
 		return denied("no role may call %s", method)
 	case !slices.Contains(p.roles, caller.Role.Unlimited()):
+		limit := ""
+		if caller.Role == identity.Worker && strings.HasPrefix(method, "/weir.v1.Groups/") { // an unlimited one would grant the whole cluster
+			limit = " --group " + caller.Name
+		}
 		return denied("certificate %s has the role %s, which may not call %s", caller, caller.Role, method).
-			Next("use a certificate from: weir tls issue %s NAME", p.roles[0])
+			Next("use a certificate from: weir tls issue %s NAME%s", p.roles[0], limit)
 	default:
 		return nil
 	}

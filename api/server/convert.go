@@ -22,7 +22,15 @@ func (s *Server) dispatcherToProto(view *fsm.View, d fsm.Dispatcher) *weirv1.Dis
 	if p, ok := s.progress(d.ID); ok && p.GetEpoch() == uint64(d.Epoch) {
 		out.Progress = p
 	}
+	if source, ok := s.config.Soft.(shardRateSource); ok && out.GetShard() {
+		out.LoadPerSecond = source.ShardRate(d)
+	}
 	return out
+}
+
+// shardRateSource is an optional extension of SoftState.
+type shardRateSource interface {
+	ShardRate(row fsm.Dispatcher) uint64
 }
 
 func (s *Server) progress(id fsm.DispatcherID) (*weirv1.Progress, bool) {

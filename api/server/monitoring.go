@@ -32,16 +32,9 @@ func (s *Server) ListTroubledSpans(ctx context.Context, req *weirv1.ListTroubled
 	if err != nil {
 		return nil, err
 	}
-	if scope.Of(ctx).Limited() { // a team has no changefeeds
-		return &weirv1.ListTroubledSpansResponse{Header: header}, nil
-	}
-	feeds := slices.Collect(view.Changefeeds())
-	if req.GetChangefeed() != "" {
-		feed, err := commands.ChangefeedNamed(view, req.GetChangefeed())
-		if err != nil {
-			return nil, err
-		}
-		feeds = []fsm.Changefeed{feed}
+	feeds, err := selectWork(view, scope.Of(ctx), req)
+	if err != nil {
+		return nil, err
 	}
 	resp, room := &weirv1.ListTroubledSpansResponse{Header: header}, maxTroubledSpans
 	add := func(list *[]uint64, ids []fsm.DispatcherID) {
@@ -51,6 +44,12 @@ func (s *Server) ListTroubledSpans(ctx context.Context, req *weirv1.ListTroubled
 		}
 	}
 	for _, feed := range feeds {
+		if feed.IsGroup() {
+			stalled, lagging := s.troubledShards(view, feed)
+			add(&resp.Stalled, stalled)
+			add(&resp.Lagging, lagging)
+			continue
+		}
 		h, _ := s.healthOf(ctx, view, feed)
 		add(&resp.Stalled, h.Spans.Stalled)
 		add(&resp.Skipped, h.Spans.Skipped)
@@ -58,6 +57,41 @@ func (s *Server) ListTroubledSpans(ctx context.Context, req *weirv1.ListTroubled
 		add(&resp.Copying, h.Spans.Copying)
 	}
 	return resp, nil
+}
+
+// selectWork returns the changefeeds and groups that a request selects and that its caller may see. A team has no changefeeds.
+func selectWork(view *fsm.View, visible scope.Scope, req *weirv1.ListTroubledSpansRequest) (selected []fsm.Changefeed, _ error) {
+	name := req.GetChangefeed()
+	for group := range view.Groups() {
+		if visible.Has(group.Name) && (name == group.Name || name == "" && req.GetIncludeGroups()) {
+			selected = append(selected, group)
+		}
+	}
+	switch {
+	case visible.Limited() || name != "" && len(selected) > 0:
+		return selected, nil
+	case name == "":
+		return slices.AppendSeq(selected, view.Changefeeds()), nil
+	default:
+		feed, err := commands.ChangefeedNamed(view, name)
+		return []fsm.Changefeed{feed}, err
+	}
+}
+
+// troubledShards returns the shards of a group that run, but do not work.
+func (s *Server) troubledShards(view *fsm.View, group fsm.Changefeed) (stalled, lagging []fsm.DispatcherID) {
+	evaluator := s.groupEvaluator(view, group)
+	for _, row := range view.Shards(group.ID) {
+		if row.Phase != fsm.Running || evaluator.Working(row) {
+			continue
+		}
+		if p, ok := s.progress(row.ID); ok && p.GetEpoch() == uint64(row.Epoch) && p.GetStallReason() == "SHARD_LAGGING" {
+			lagging = append(lagging, row.ID)
+		} else {
+			stalled = append(stalled, row.ID)
+		}
+	}
+	return stalled, lagging
 }
 
 // tableHealthSource is an optional extension of SoftState.

@@ -598,7 +598,7 @@ type PlacementRecord struct {
 	// The tokens as messages print them: GENERATION.SEQUENCE.
 	EpochText       string `protobuf:"bytes,13,opt,name=epoch_text,json=epochText,proto3" json:"epoch_text,omitempty"`
 	IncarnationText string `protobuf:"bytes,14,opt,name=incarnation_text,json=incarnationText,proto3" json:"incarnation_text,omitempty"`
-	// For how long a shard had been running; 0 if unknown, as after a move or another ordered stop.
+	// For how long a shard had been running; 0 if unknown, as it can be after a move or another ordered stop.
 	RanMs         uint64 `protobuf:"varint,15,opt,name=ran_ms,json=ranMs,proto3" json:"ran_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -51,6 +51,9 @@ func (s softState) GroupRate(view *fsm.View, group fsm.ChangefeedID) (uint64, bo
 	return s.leader.GroupRate(view, group)
 }
 
+// ShardRate lets the API server say which shards are busy.
+func (s softState) ShardRate(row fsm.Dispatcher) uint64 { return s.leader.ShardRate(row) }
+
 // Contact tells the API server which workers the leader hears.
 func (s softState) Contact(view *fsm.View, n *fsm.Node) (liveness.Contact, bool) {
 	return s.leader.Contact(view, n)

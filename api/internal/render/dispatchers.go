@@ -35,50 +35,6 @@ func Dispatcher(view *fsm.View, d fsm.Dispatcher) *weirv1.Dispatcher {
 	return out
 }
 
-// PlacementRecord renders an ended placement from a dispatcher's history.
-func PlacementRecord(view *fsm.View, r fsm.PlacementRecord) *weirv1.PlacementRecord {
-	if r.Group != 0 { // as in Dispatcher
-		r.Position = fsm.Position{}
-	}
-	return &weirv1.PlacementRecord{
-		Seq: r.Seq, Epoch: uint64(r.Epoch), Node: string(r.Node), Incarnation: uint64(r.Incarnation), HasRun: r.HasRun,
-		PlacedAt: r.PlacedAt, EndedAt: r.EndedAt, EndedMs: r.EndedMS, WallMs: r.WallMS, Reason: r.Reason, Detail: whyEnded(view, &r), RanMs: ranMS(&r),
-		Position: nodewire.FromPosition(r.Position), EpochText: tokenText(r.Epoch), IncarnationText: tokenText(r.Incarnation),
-	}
-}
-
-// ranMS returns 0 only if the duration is unknown. The records that have it also name their group, and an ordered stop does not keep it.
-func ranMS(r *fsm.PlacementRecord) uint64 {
-	if r.Group == 0 || (r.RanMS == 0 && r.HasRun) {
-		return 0
-	}
-	return max(r.RanMS, 1)
-}
-
-// whyEnded describes the end of a placement. The state has its own text for an end that no node has reported, in the words of replication.
-func whyEnded(view *fsm.View, r *fsm.PlacementRecord) string {
-	text, known := map[string]string{
-		fsm.EndedByOperator: "it was moved, paused or dropped",
-		fsm.EndedByExpiry:   "the worker was lost: its lease expired",
-		fsm.EndedByExit:     "the worker was lost: its process exited",
-		fsm.EndedByGoodbye:  "the worker shut down gracefully",
-	}[r.Reason]
-	if known && r.Node.IsWorker() {
-		return text + exitCause(view, r)
-	}
-	return ValidText(fsm.DisplayText(r.Detail))
-}
-
-// exitCause returns what a worker's process has said of its own exit, to be appended to a sentence.
-func exitCause(view *fsm.View, r *fsm.PlacementRecord) string {
-	for loss := range view.WorkerLosses(r.Group) {
-		if r.Reason == fsm.EndedByExit && loss.Incarnation == r.Incarnation && loss.Cause != "" {
-			return ": " + ValidText(loss.Cause)
-		}
-	}
-	return ""
-}
-
 // Operator renders a running or finished operator.
 func Operator(view *fsm.View, o fsm.Operator) *weirv1.Operator {
 	if view.Meta().Level < fsm.Level8 { // a watch or a list of entries can replay such a state long after the upgrade
