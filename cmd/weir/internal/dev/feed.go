@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -100,7 +101,7 @@ func (f *feeder) run(ctx context.Context, path string) error {
 	for {
 		from, to := f.next(time.Since(began))
 		if to > from {
-			if _, err := file.Write(bytes.Join(f.lines[from:to], nil)); err != nil {
+			if _, err := file.Write(stamped(bytes.Join(f.lines[from:to], nil), time.Now())); err != nil {
 				return fmt.Errorf("feed: %w", err)
 			}
 			f.note(to, time.Now())
@@ -112,6 +113,13 @@ func (f *feeder) run(ctx context.Context, path string) error {
 			return err
 		}
 	}
+}
+
+var commitTime = regexp.MustCompile(`"timestamp":"[^"]*"`)
+
+// stamped replaces the recorded commit times, by which the changefeed would seem to be weeks behind its source.
+func stamped(lines []byte, now time.Time) []byte {
+	return commitTime.ReplaceAllLiteral(lines, []byte(`"timestamp":"`+now.UTC().Format("2006-01-02 15:04:05.000000")+`+00"`))
 }
 
 // next returns the range of lines that are due.

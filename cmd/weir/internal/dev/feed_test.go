@@ -3,6 +3,7 @@ package dev
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -95,4 +96,10 @@ func TestDemoData(t *testing.T) {
 	for _, table := range feedTables() {
 		require.NotEmpty(t, final[table], table)
 	}
+}
+
+func TestTheFeedHasCurrentCommitTimes(t *testing.T) {
+	const line = `{"action":"I","timestamp":"%s+00","columns":[{"name":"timestamp","type":"timestamp","value":"2020-01-01 00:00:00"}]}`
+	got := stamped(fmt.Appendf(nil, line, "2020-01-01 00:00:00.5"), time.Date(2030, 2, 3, 4, 5, 6, 0, time.UTC))
+	require.JSONEq(t, fmt.Sprintf(line, "2030-02-03 04:05:06.000000"), string(got))
 }
