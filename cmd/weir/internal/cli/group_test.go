@@ -44,7 +44,7 @@ func TestGroupCommands(t *testing.T) {
 			{"dispatcher get g/acme", `(?s)shard +g/acme.*pinned to +g/w2`},
 			{"dispatcher history g/acme", `(?s)WHY IT ENDED\n.*g/w1.*g/w2`},
 			{"dispatcher explain g/acme", `shard acme of group g`},
-			{"operator list --finished --dispatcher g/acme", `move +4 +acme`},
+			{"operator list --finished --dispatcher g/acme", `move +g +acme`},
 			{"node list --groups", `(?s)g/w1.*n1`},
 			{"log replay", `(?s)dispatchers +3:.*groups +1`},
 			{"group update g --require zone=a", `updated`},

@@ -344,6 +344,7 @@ func TestAWorkerSharesItsTeamsQuotaButNotItsAccess(t *testing.T) {
 		for _, line := range []string{"group get lemur", "group shards lemur", "group pause lemur", "group pause new", "group list"} {
 			require.Contains(t, worker.run(line).stderr, "PERMISSION_DENIED", line)
 		}
+		require.Contains(t, worker.run("group pause new").stderr, "weir tls issue operator NAME --group new")
 		c.rigOf(t, "zebra.worker").must("group create zebra --shards 20")
 
 		c.must("tls revoke new.worker")

@@ -247,15 +247,16 @@ func (s *State) Pairs() [][2]string {
 		{"feature level", fmt.Sprint(s.Level)},
 		{"term", fmt.Sprintf("%d, led by %s", s.Term, Dash(s.Leader))},
 		{"log time", Ago(int64(s.LogTimeMS))},
-		{"changefeeds", fmt.Sprintf("%d, with %d tables", s.Changefeeds, s.Tables)},
-		{
-			"dispatchers",
-			fmt.Sprintf("%d: %d absent, %d starting, %d running, %d stopping", s.Dispatchers, s.Absent, s.Starting, s.Running, s.Stopping),
-		},
+	}
+	if s.Changefeeds > 0 {
+		phases := fmt.Sprintf("%d: %d absent, %d starting, %d running, %d stopping", s.Dispatchers, s.Absent, s.Starting, s.Running, s.Stopping)
+		pairs = append(pairs, [2]string{"changefeeds", fmt.Sprintf("%d, with %d tables", s.Changefeeds, s.Tables)}, [2]string{"dispatchers", phases})
+	}
+	pairs = append(pairs, [][2]string{
 		{"running operators", fmt.Sprintf("%d, of which %d are stuck", s.RunningOperators, s.StuckOperators)},
 		{"open barriers", fmt.Sprintf("%d, of which %d are stuck and %d need a decision", s.Barriers, s.StuckBarriers, s.UndecidedBarriers)},
 		{"nodes", fmt.Sprintf("%d, of which %d are live", s.Nodes, s.LiveNodes)},
-	}
+	}...)
 	if s.Groups > 0 {
 		pairs = append(pairs, [2]string{"groups", fmt.Sprint(s.Groups)})
 	}

@@ -25,6 +25,8 @@ type Event struct {
 	Node       string `json:"node"`
 	Server     string `json:"server"`
 	Index      uint64 `json:"index"`
+	// Shards are the affected ones, or the first of them.
+	Shards []string `json:"shards,omitempty"`
 	// Count is the number of similar events that this one stands for, at least 1.
 	Count uint32 `json:"count"`
 }
@@ -35,6 +37,7 @@ func EventRow(e *weirv1.HistoryEvent) Event {
 		Time: EventTime(e.GetUnixMs()), Kind: e.GetKind(), Severity: Word(e.GetSeverity().String(), "SEVERITY_"), Reason: e.GetReason(),
 		Summary: e.GetSummary(), Cause: e.GetCause(), NextStep: e.GetNextStep(), By: e.GetBy(), Changefeed: e.GetChangefeed(),
 		Group: e.GetGroup(), Table: e.GetTable(), Node: e.GetNode(), Server: e.GetServer(), Index: e.GetIndex(), Count: max(e.GetCount(), 1),
+		Shards: e.GetShards(),
 	}
 }
 
@@ -58,7 +61,8 @@ func EventLines(events []*weirv1.HistoryEvent, zone *time.Location) (lines []str
 		prefix := fmt.Sprintf("%s  %-8s  ", at.Format(time.TimeOnly), e.GetKind())
 		indent := strings.Repeat(" ", len(prefix))
 		lines = append(lines, Paragraph(prefix, summary)...)
-		lines = append(lines, Paragraph(indent+"Cause:     ", e.GetCause())...)
+		lines = append(lines, Paragraph(indent+"Shards:    ", strings.Join(e.GetShards(), ", "))...)
+		lines = append(lines, Paragraph(indent+"Cause:     ", OneLine(e.GetCause()))...)
 		lines = append(lines, Paragraph(indent+"Next step: ", e.GetNextStep())...)
 	}
 	return lines

@@ -141,6 +141,8 @@ type Shard struct {
 	Count        uint32 `json:"count,omitempty"`
 	Predecessors string `json:"predecessors,omitempty"`
 	Cursors      string `json:"cursors,omitempty"`
+	// LoadPerSecond is set only in lists.
+	LoadPerSecond uint64 `json:"load_per_second,omitempty"`
 	// LagMS is nil unless the shard's worker reports it.
 	LagMS *uint64 `json:"lag_ms,omitempty"`
 }
@@ -166,7 +168,7 @@ func (s *Shard) Lag() string {
 
 // Problem describes why the shard is parked or failing, if it is.
 func (s *Shard) Problem() string {
-	return textIf(s.Parked, "parked: ") + s.Reason + textIf(s.Detail != "", ": "+cmp.Or(s.Error, s.Detail))
+	return textIf(s.Parked, "parked: ") + s.Reason + textIf(s.Detail != "", ": "+OneLine(cmp.Or(s.Error, s.Detail)))
 }
 
 // State says in a word or two whether the shard works.

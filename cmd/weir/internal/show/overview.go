@@ -96,7 +96,7 @@ func (c *Concern) Lines() []string {
 	}
 	lines := slices.Concat(
 		Paragraph(severity, c.Summary+" ["+c.Reason+"]"),
-		Paragraph("  Cause:     ", c.Cause), Paragraph("  Since:     ", c.Since), Paragraph("  Next step: ", c.NextStep))
+		Paragraph("  Cause:     ", OneLine(c.Cause)), Paragraph("  Since:     ", c.Since), Paragraph("  Next step: ", c.NextStep))
 	if c.Statement != "" {
 		lines = append(lines, "  Statement: "+c.Statement)
 	}

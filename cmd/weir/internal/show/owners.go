@@ -67,7 +67,7 @@ func OwnersGrid(owners []Ownership, now time.Time) *Grid {
 		if o.fromMS == 0 && i > 0 && owners[i-1].untilMS != 0 {
 			from = "after " + Clock(owners[i-1].untilMS, now)
 		}
-		until, why := Clock(o.untilMS, now), cmp.Or(advice.Parse(o.Detail).Problem(), o.Reason)
+		until, why := Clock(o.untilMS, now), cmp.Or(OneLine(advice.Parse(o.Detail).Problem()), o.Reason)
 		if o.Reason == "" && o.untilMS == 0 {
 			until = "now"
 		}

@@ -111,8 +111,15 @@ func PlanRow(r *weirv1.GetPlanResponse) Plan {
 	return plan
 }
 
-// Grid is the text table of the steps.
-func (p *Plan) Grid() *Grid {
+// Grid is the text table of the steps. If the cluster does not replicate, they are all about shards.
+func (p *Plan) Grid(replicates bool) *Grid {
+	if !replicates {
+		g := NewGrid("ACTION", "GROUP", "SHARD", "FROM", "TO", "WHY")
+		for _, s := range p.Steps {
+			g.Add(s.Action, s.Changefeed, s.Table, s.From, s.To, s.Why)
+		}
+		return g
+	}
 	g := NewGrid("ACTION", "DISPATCHER", "CHANGEFEED", "TABLE", "FROM", "TO", "WHY")
 	for _, s := range p.Steps {
 		ids := make([]string, len(s.Dispatchers))

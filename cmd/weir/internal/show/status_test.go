@@ -41,3 +41,8 @@ func TestAClusterThatLostItsOnlyGroupIsNotCalledNew(t *testing.T) {
 	in.Concerns.Concerns = []*weirv1.Concern{{Reason: "WORKERS_WITHOUT_GROUP", Group: "removed"}}
 	require.NotRegexp(t, "no work yet|Agents", fmt.Sprint(StatusOf(in).Sections(5)))
 }
+
+func TestTheLinesOfAnErrorAreJoined(t *testing.T) {
+	c := Concern{Cause: "failed to connect:\n\t127.0.0.1:5432: dial error\nWarning: forged"}
+	require.Contains(t, c.Lines(), `  Cause:     failed to connect: 127.0.0.1:5432: dial error\nWarning: forged`)
+}

@@ -31,10 +31,8 @@ func (s *Status) Sections(limit int) [][]string {
 	return slices.DeleteFunc(sections, func(lines []string) bool { return len(lines) == 0 })
 }
 
-// replicates is false for a cluster that only has groups. Its status says nothing of changefeeds and agents.
-func (s *Status) replicates() bool {
-	return !s.usesGroups() || len(s.Changefeeds)+len(s.Agents) > 0
-}
+// replicates is false for a cluster without changefeeds and agents. Its status mentions neither.
+func (s *Status) replicates() bool { return len(s.Changefeeds)+len(s.Agents) > 0 }
 
 // usesGroups also counts a group that has been removed while its workers run.
 func (s *Status) usesGroups() bool {
@@ -42,7 +40,7 @@ func (s *Status) usesGroups() bool {
 }
 
 func (s *Status) stoppedText() string {
-	return textIf(s.replicates(), counted(len(s.Changefeeds), "changefeed")+" and ") + counted(len(s.Groups), "group")
+	return textIf(len(s.Changefeeds) > 0, counted(len(s.Changefeeds), "changefeed")+" and ") + counted(len(s.Groups), "group")
 }
 
 func omitted(n int, command string) []string {
@@ -58,7 +56,7 @@ func (g *Grid) lines() []string {
 
 func (s *Status) changefeedLines(limit int) []string {
 	if len(s.Changefeeds) == 0 && !s.usesGroups() {
-		return []string{"The cluster has no work yet; see: weir help group create, or weir help changefeed create"}
+		return []string{"The cluster has no work yet. Create a group with: weir group create NAME --shards N. For replication, see: weir help"}
 	}
 	g := NewGrid("CHANGEFEED", "STATUS", "HEALTH", "LAG", "ROWS/S")
 	for i := range min(len(s.Changefeeds), limit) {

@@ -32,6 +32,12 @@ func wrap(text string, width int) (lines []string) {
 	return append(lines, text[start:])
 }
 
+// continuation matches a line break before an indented line.
+var continuation = regexp.MustCompile(`\r?\n[ \t]+`)
+
+// OneLine joins the indented lines of an error, such as the attempts that pgx lists, which would otherwise be printed as escapes.
+func OneLine(text string) string { return continuation.ReplaceAllString(text, " ") }
+
 // Paragraph wraps text behind a label. It returns no line for empty text.
 func Paragraph(label, text string) []string {
 	if text == "" {

@@ -95,6 +95,9 @@ func ShardFacts(d *weirv1.Dispatcher) [][2]string {
 		{"operator", row.Operator},
 		{"failures", Number(uint64(row.Failures))},
 	}, PresentFacts([][2]string{
-		{"load", UnlessZero(d.GetProgress().GetRows())}, {"pinned to", row.PinnedNode}, {"held by removal", row.HeldBy},
+		{"load per second", UnlessZero(d.GetLoadPerSecond())},
+		{"total load", UnlessZero(d.GetProgress().GetRows())},
+		{"pinned to", row.PinnedNode},
+		{"held by removal", row.HeldBy},
 	}...)...)
 }

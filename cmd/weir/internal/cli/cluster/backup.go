@@ -211,7 +211,10 @@ func printBackup(x *call.Call, source string, backup backupfile.Backup) error {
 		{"log time", show.Ago(int64(row.LogTimeMS))},
 		{"feature level", call.Number(uint64(row.Level))},
 		{"state hash", row.StateHash},
-		{"changefeeds", call.Number(row.Changefeeds)},
-		{"dispatchers", call.Number(row.Dispatchers)},
-	}, call.PresentFacts([2]string{"groups", call.UnlessZero(row.Groups)}, [2]string{"shards", call.UnlessZero(row.Shards)})...))
+	}, call.PresentFacts([][2]string{
+		{"changefeeds", call.UnlessZero(row.Changefeeds)},
+		{"dispatchers", call.UnlessZero(row.Dispatchers)},
+		{"groups", call.UnlessZero(row.Groups)},
+		{"shards", call.UnlessZero(row.Shards)},
+	}...)...))
 }

@@ -78,10 +78,11 @@ func clusterTables(x *call.Call, c *show.Cluster) error {
 		{"generation", call.Number(c.Generation)},
 		{"feature level", level},
 		{"state", state},
-		{"dispatchers", call.Number(c.Dispatchers)},
-		{"running operators", strconv.FormatUint(uint64(c.RunningOperators), 10)},
-		{"nodes", strconv.FormatUint(uint64(c.Nodes), 10)},
 	}
+	if c.Dispatchers > 0 { // neither count includes anything of a group
+		facts = append(facts, [2]string{"dispatchers", call.Number(c.Dispatchers)}, [2]string{"running operators", call.Number(uint64(c.RunningOperators))})
+	}
+	facts = append(facts, [2]string{"nodes", strconv.FormatUint(uint64(c.Nodes), 10)})
 	if c.Groups+c.Workers > 0 {
 		groups := fmt.Sprintf("%d, with %s and %s", c.Groups, call.Count(int(c.Shards), "shard"), call.Count(int(c.Workers), "worker"))
 		facts = append(facts, [2]string{"groups", groups})

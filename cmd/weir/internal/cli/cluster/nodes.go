@@ -45,7 +45,7 @@ func (c *nodeList) Run(x *call.Call) error {
 			return err
 		}
 		rows := make([]show.Node, 0, len(all))
-		g := show.NewGrid("NAME", "INCARNATION", "STATUS", "LEASE", "HEARTBEAT", "DISPATCHERS", "LAST TICK")
+		g := show.NewGrid("NAME", "INCARNATION", "STATUS", "LEASE", "HEARTBEAT", placementsHeading(all), "LAST TICK")
 		for _, n := range all {
 			row := show.NodeRow(n)
 			rows = append(rows, row)
@@ -69,6 +69,26 @@ func (c *nodeList) Run(x *call.Call) error {
 		}
 		return x.Table(g, "no agents have registered; start one with: weir agent --node NAME; --groups lists the workers of groups too")
 	})
+}
+
+// placementsHeading names what the nodes of a list hold.
+func placementsHeading(nodes []*weirv1.Node) string {
+	switch {
+	case !slices.ContainsFunc(nodes, func(n *weirv1.Node) bool { return n.GetGroup() == "" }):
+		return "SHARDS"
+	case slices.ContainsFunc(nodes, func(n *weirv1.Node) bool { return n.GetGroup() == "" && n.GetPlacements() > 0 }):
+		return "DISPATCHERS"
+	default:
+		return "PLACEMENTS"
+	}
+}
+
+// workOf names what a node holds, in the plural.
+func workOf(node string) string {
+	if fsm.NodeName(node).IsWorker() {
+		return "shards"
+	}
+	return "dispatchers"
 }
 
 // StatusOf formats a node's status and drain state.
@@ -109,7 +129,7 @@ func (c *nodeGet) Run(x *call.Call) error {
 			{"sink schemes", strings.Join(row.SinkSchemes, ", ")},
 			{"registered at", show.Entry(row.RegisteredAt)},
 			{"last tick", show.Entry(row.LastTick)},
-			{"dispatchers", strconv.FormatUint(uint64(row.Placements), 10)},
+			{workOf(row.Name), strconv.FormatUint(uint64(row.Placements), 10)},
 			{"pending orders", strconv.FormatUint(uint64(row.Pending), 10)},
 			{"fenced because", row.FenceWhy},
 			{"ended at", show.Entry(row.EndedAt)},
@@ -119,7 +139,8 @@ func (c *nodeGet) Run(x *call.Call) error {
 		if row.Drain != nil {
 			pairs = append(pairs, [2]string{"drain", row.Drain.Summary()},
 				[2]string{
-					"drained since", fmt.Sprintf("%s, by %s, from %d dispatchers", show.Entry(row.Drain.Since), show.Dash(row.Drain.By), row.Drain.From),
+					"drained since",
+					fmt.Sprintf("%s, by %s, from %d %s", show.Entry(row.Drain.Since), show.Dash(row.Drain.By), row.Drain.From, workOf(row.Name)),
 				})
 		}
 		if l := row.Lease; l != nil {
@@ -168,7 +189,7 @@ func (c *nodeFence) Run(x *call.Call) error {
 			future = "it is also drained, and gets no work until: weir node clear " + name
 		}
 		return x.PrintDone(r.GetHeader(), call.Done{Node: c.Name, Incarnation: fenced, Warnings: x.Warn(x.FailsafeWorker(ctx, c.Name))},
-			"node %s, incarnation %s, is fenced; its dispatchers are reassigned when its lease expires\n%s", c.Name, fenced, future)
+			"node %s, incarnation %s, is fenced; its %s are reassigned when its lease expires\n%s", c.Name, fenced, workOf(c.Name), future)
 	})
 }
 

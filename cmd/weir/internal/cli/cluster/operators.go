@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -208,18 +209,34 @@ func (c *operatorList) Run(x *call.Call) error {
 			return err
 		}
 		rows := make([]show.Operator, 0, len(all))
-		g := show.NewGrid("ID", "KIND", "DISPATCHER", "TABLE", "FROM", "TO", "BY", "SINCE", "STATE")
 		for _, o := range all {
-			row := show.OperatorRow(o)
-			rows = append(rows, row)
-			g.Add(row.ID, row.Kind, call.Number(row.Dispatcher), row.Table, row.From, row.To, row.By, show.Entry(row.Since), stateOf(&row))
+			rows = append(rows, show.OperatorRow(o))
 		}
 		if x.AsJSON() {
 			return x.JSON(map[string]any{"operators": rows, "more": more})
 		}
 		defer x.LimitNote(more, len(rows))
-		return x.Table(g, none)
+		return x.Table(operatorGrid(rows), none)
 	})
+}
+
+// operatorGrid uses the words of groups if all operators are about shards.
+func operatorGrid(rows []show.Operator) *show.Grid {
+	onlyShards := !slices.ContainsFunc(rows, func(o show.Operator) bool { return !o.Shard })
+	owner, part := "DISPATCHER", "TABLE"
+	if onlyShards {
+		owner, part = "GROUP", "SHARD"
+	}
+	g := show.NewGrid("ID", "KIND", owner, part, "FROM", "TO", "BY", "SINCE", "STATE")
+	for i := range rows {
+		row := &rows[i]
+		owner := call.Number(row.Dispatcher)
+		if onlyShards {
+			owner = row.Changefeed
+		}
+		g.Add(row.ID, row.Kind, owner, row.Table, row.From, row.To, row.By, show.Entry(row.Since), stateOf(row))
+	}
+	return g
 }
 
 // stateOf summarizes an operator's state or result.
@@ -263,10 +280,14 @@ func (c *operatorGet) Run(x *call.Call) error {
 		if x.AsJSON() {
 			return x.JSON(row)
 		}
+		subject := [2]string{"dispatcher", fmt.Sprintf("%d (%s)", row.Dispatcher, row.Subject())}
+		if row.Shard {
+			subject = [2]string{"shard", row.Changefeed + "/" + row.Table}
+		}
 		pairs := [][2]string{
 			{"id", row.ID},
 			{"kind", row.Kind},
-			{"dispatcher", fmt.Sprintf("%d (%s)", row.Dispatcher, row.Subject())},
+			subject,
 			{"from", place(row.From, row.FromIncarnation)},
 			{"to", place(row.To, row.ToIncarnation)},
 			{"epoch", row.Epoch},
@@ -291,12 +312,16 @@ func partsOf(o *show.Operator) [][2]string {
 		}
 		pairs = append(pairs, [2]string{"child " + strconv.Itoa(i+1), keys + to})
 	}
+	prefix := "dispatcher "
+	if o.Shard {
+		prefix = "the shard with id "
+	}
 	for _, list := range []struct {
 		name string
 		ids  []uint64
 	}{{"source", o.Sources}, {"created", o.Made}} {
 		for _, id := range list.ids {
-			pairs = append(pairs, [2]string{list.name, "dispatcher " + call.Number(id)})
+			pairs = append(pairs, [2]string{list.name, prefix + call.Number(id)})
 		}
 	}
 	return pairs

@@ -25,12 +25,16 @@ func (c *clusterPlan) Run(x *call.Call) error {
 		if x.AsJSON() {
 			return x.JSON(plan)
 		}
-		return printPlan(x, &plan)
+		status, err := api.Status(ctx, false, nil)
+		if err != nil {
+			return err
+		}
+		return printPlan(x, &plan, status.GetDispatchers() > 0)
 	})
 }
 
-func printPlan(x *call.Call, plan *show.Plan) error {
-	if err := x.Table(plan.Grid(), "the scheduler has nothing to do now"); err != nil {
+func printPlan(x *call.Call, plan *show.Plan, replicates bool) error {
+	if err := x.Table(plan.Grid(replicates), "the scheduler has nothing to do now"); err != nil {
 		return err
 	}
 	for _, line := range plan.Remarks() {

@@ -59,6 +59,10 @@ func (c *WatchCmd) Run(x *call.Call) error {
 	if err != nil {
 		return err
 	}
+	now, err := c.now(x, api)
+	if err != nil {
+		return err
+	}
 	var last *weirv1.WatchResponse
 	for resp, err := range api.Watch(x,
 		&weirv1.WatchRequest{AfterIndex: c.After, Generation: c.Generation, Filter: filter, AllowStale: c.Stale}) {
@@ -68,6 +72,8 @@ func (c *WatchCmd) Run(x *call.Call) error {
 			}
 			return err
 		}
+		resp.Index = max(resp.GetIndex(), now)
+		resp.Changes = slices.DeleteFunc(resp.GetChanges(), func(change *weirv1.Change) bool { return change.GetIndex() <= now })
 		if last == nil && !x.AsJSON() {
 			x.Note("weir: watching the changes after entry %d", resp.GetIndex())
 		}
@@ -78,6 +84,18 @@ func (c *WatchCmd) Run(x *call.Call) error {
 	}
 	noteResume(x, last)
 	return nil
+}
+
+// now returns the leader's index if the watch starts at the present, and otherwise 0. The server that sends the changes starts at its
+// own index, which is far behind just after its restart.
+func (c *WatchCmd) now(x *call.Call, api *client.Client) (uint64, error) {
+	if c.After != 0 || c.Stale {
+		return 0, nil
+	}
+	ctx, cancel := context.WithTimeout(x.Context, c.Timeout)
+	defer cancel()
+	status, err := api.Status(ctx, false, nil)
+	return status.GetHeader().GetIndex(), err
 }
 
 func (c *WatchCmd) print(x *call.Call, changes []*weirv1.Change) (err error) {

@@ -43,7 +43,11 @@ func (c *groupExplain) Run(x *call.Call) error {
 		if x.AsJSON() {
 			return x.JSON(map[string]any{"group": c.Group, "shard": row, "placement": placement})
 		}
-		facts := shardSummary(c.Group, shard, time.Now())
+		current, err := api.Dispatcher(ctx, shard.GetDispatcher(), x.Read())
+		if err != nil {
+			return err
+		}
+		facts := shardSummary(c.Group, shard, current.GetLoadPerSecond(), time.Now())
 		if placement == nil { // only the leader has a scheduler
 			return x.PrintFacts(facts)
 		}
@@ -61,7 +65,7 @@ func (c *groupExplain) Run(x *call.Call) error {
 	})
 }
 
-func shardSummary(group string, s *weirv1.Shard, now time.Time) [][2]string {
+func shardSummary(group string, s *weirv1.Shard, loadPerSecond uint64, now time.Time) [][2]string {
 	row := show.ShardRow(s)
 	state := row.State()
 	if s.GetSinceUnixMs() != 0 {
@@ -73,12 +77,13 @@ func shardSummary(group string, s *weirv1.Shard, now time.Time) [][2]string {
 		{"worker", row.Node},
 		{"token", row.Token},
 		{"pinned to", row.PinnedNode},
-		{"load", call.UnlessZero(row.Load)},
+		{"load per second", call.UnlessZero(loadPerSecond)},
+		{"total load", call.UnlessZero(row.Load)},
 	}...)
 	if row.Reason == "" {
 		return facts
 	}
-	facts = append(facts, [2]string{"problem", row.Reason + ": " + cmp.Or(row.Error, row.Detail)})
+	facts = append(facts, [2]string{"problem", row.Reason + ": " + show.OneLine(cmp.Or(row.Error, row.Detail))})
 	return append(facts, call.PresentFacts([][2]string{
 		{"failures", call.UnlessZero(uint64(row.Failures))},
 		{"next attempt", show.Clock(s.GetNextAttemptUnixMs(), now)},

@@ -155,25 +155,43 @@ func printGroup(x *call.Call, row *show.Group) error {
 type groupShards struct {
 	Group      string `arg:"" help:"Name of the group."`
 	NotRunning bool   `help:"List only the shards that are not working."`
+	Busiest    bool   `help:"List the shards with the highest load per second first."`
 	Limit      int    `default:"100" help:"Maximum number of rows; 0 is unlimited."`
+}
+
+const largestPage = 5000
+
+// list returns the shards to show, and whether there are more.
+func (c *groupShards) list(ctx context.Context, x *call.Call, api *client.Client) (all []*weirv1.Shard, more bool, err error) {
+	req := &weirv1.ListShardsRequest{Read: x.Read(), Group: c.Group, NotRunning: c.NotRunning, PageSize: largestPage}
+	if c.Busiest {
+		return call.Collect(api.Shards(ctx, req), 0)
+	}
+	if c.Limit > 0 && c.Limit < largestPage {
+		req.PageSize = uint32(c.Limit) + 1
+	}
+	return call.Collect(api.Shards(ctx, req), c.Limit)
 }
 
 // Run lists a group's shards.
 func (c *groupShards) Run(x *call.Call) error {
-	const largestPage = 5000
-	req := &weirv1.ListShardsRequest{Read: x.Read(), Group: c.Group, NotRunning: c.NotRunning, PageSize: largestPage}
-	if c.Limit > 0 && c.Limit < largestPage {
-		req.PageSize = uint32(c.Limit) + 1
-	}
 	return x.WithClient(func(ctx context.Context, api *client.Client) error {
-		all, more, err := call.Collect(api.Shards(ctx, req), c.Limit)
+		all, more, err := c.list(ctx, x, api)
 		if err != nil {
 			return err
+		}
+		loads, err := loadsPerSecond(ctx, x, api, c.Group)
+		if err != nil {
+			return err
+		}
+		if c.Busiest {
+			all, more = busiest(all, loads, c.Limit)
 		}
 		rows := make([]show.Shard, 0, len(all))
 		g := show.NewGrid("SHARD", "PHASE", "WORKER", "TOKEN", "SINCE")
 		for _, shard := range all {
 			row := show.ShardRow(shard)
+			row.LoadPerSecond = loads[row.Dispatcher]
 			rows = append(rows, row)
 			g.Add(row.Name, row.Phase, row.Node, row.Token, show.Clock(shard.GetSinceUnixMs(), time.Now()))
 		}
@@ -184,7 +202,8 @@ func (c *groupShards) Run(x *call.Call) error {
 			g.AddColumnIfUsed("COUNT", func(i int) string { return call.UnlessZero(uint64(rows[i].Count)) })
 		}
 		g.AddColumnIfUsed("LAG", func(i int) string { return rows[i].Lag() })
-		g.AddColumnIfUsed("LOAD", func(i int) string { return call.UnlessZero(rows[i].Load) })
+		g.AddColumnIfUsed("LOAD/S", func(i int) string { return call.UnlessZero(rows[i].LoadPerSecond) })
+		g.AddColumnIfUsed("TOTAL LOAD", func(i int) string { return call.UnlessZero(rows[i].Load) })
 		g.AddColumnIfUsed("PROBLEM", func(i int) string { return rows[i].Problem() })
 		defer x.LimitNote(more, len(rows))
 		return x.Table(g, "no shards match")
