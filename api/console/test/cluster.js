@@ -8,6 +8,7 @@ import { connect } from "node:http2";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { call, eventually } from "./browser.js";
 
@@ -15,7 +16,7 @@ const binary = process.env.WEIR_BINARY ?? "weir";
 /** The developer's own settings must not lead a test to another cluster. */
 const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith("WEIR_")));
 
-/** A temporary directory with one long-running weir process. */
+/** A temporary directory with one long-running process. */
 export class Sandbox {
   dir = mkdtempSync(join(tmpdir(), "weir-console-"));
   /** @type {import("node:child_process").ChildProcess | undefined} */
@@ -33,7 +34,15 @@ export class Sandbox {
 
   /** @param {string[]} args */
   start(...args) {
-    const child = spawn(binary, args, { cwd: this.dir, env: { ...env, ...this.variables }, stdio: "ignore" });
+    this.startProgram(binary, args);
+  }
+
+  /**
+   * @param {string} program
+   * @param {string[]} args
+   */
+  startProgram(program, args) {
+    const child = spawn(program, args, { cwd: this.dir, env: { ...env, ...this.variables }, stdio: "ignore" });
     process.once("exit", () => child.kill("SIGKILL")); // the children of weir dev exit with it
     this.#process = child;
   }
@@ -77,6 +86,17 @@ export class DevCluster extends Sandbox {
   startWorker(group, name, rest = ["--", "sleep", "600"], variables) {
     const worker = new Sandbox(variables);
     worker.start("run", group, "--name", name, "--servers", this.#state().servers.join(","), ...rest);
+    return worker;
+  }
+
+  /**
+   * Starts a worker that uses the Python package of this repository. The caller stops it.
+   * @param {string} script A file in this directory.
+   */
+  startPythonWorker(script) {
+    const path = (/** @type {string} */ relative) => fileURLToPath(new URL(relative, import.meta.url));
+    const worker = new Sandbox({ WEIR_SERVERS: this.#state().servers.join(","), PYTHONPATH: path("../../../sdk/python/src") });
+    worker.startProgram("/usr/bin/python3", ["-B", path(script)]);
     return worker;
   }
 

@@ -2,7 +2,7 @@
 
 /** @import * as api from "#api" */
 
-import { groupOf, hasEnded, nodeNoun } from "../data/cluster.js";
+import { groupOf, hasEnded, nodeList, nodeNoun } from "../data/cluster.js";
 import { duration, plural } from "../lib/format.js";
 import { actionButton, textField } from "./dialog.js";
 import { mutation } from "./request.js";
@@ -11,14 +11,17 @@ import { mutation } from "./request.js";
 const workNoun = (name) => (groupOf(name) ? "shard" : "dispatcher");
 
 /** @param {api.Node} node */
-function drain({ name, placements }) {
+function drain({ name, group, placements }) {
+  const takesOver = (/** @type {api.Node} */ other) =>
+    other.name !== name && other.group === group && other.status === "NODE_STATUS_LIVE" && !other.drain;
+  const effect = () =>
+    placements > 0 && !nodeList().data?.nodes.some(takesOver)
+      ? `No other ${nodeNoun(name)} can take over, so ${name} keeps its ${plural(placements, workNoun(name))}, and the drain waits until you start one.`
+      : `The scheduler moves ${plural(placements, workNoun(name))} off ${name}, and places none there until the drain is cleared.`;
   return actionButton({
     verb: "Drain",
     title: `Drain ${nodeNoun(name)} ${name}`,
-    plan: () => ({
-      effect: `The scheduler moves ${plural(placements, workNoun(name))} off ${name}, and places none there until the drain is cleared.`,
-      mutation: mutation("startDrain", { name }),
-    }),
+    plan: () => ({ effect: effect(), mutation: mutation("startDrain", { name }) }),
   });
 }
 

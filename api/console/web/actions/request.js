@@ -27,6 +27,7 @@ const METHODS = /** @type {const} */ ({
   scheduleVerification: "Verifications/ScheduleVerification",
   addTables: "Tables/AddTables",
   dropTables: "Tables/DropTables",
+  changeShards: "Groups/ChangeShards",
   pauseGroup: "Groups/PauseGroup",
   resumeGroup: "Groups/ResumeGroup",
   copyTables: "Tables/CopyTables",

@@ -57,12 +57,15 @@ export function queryAll(method, request, rowsOf) {
     /** @type {T[]} */
     const rows = [];
     let pageToken = "";
+    /** @type {string | undefined} The log index of the first page. No row is older. */
+    let index;
     do {
       const page = await read(method, { ...request, pageSize: 5000, pageToken });
       rows.push(...rowsOf(page));
+      index ??= page.header?.index;
       pageToken = page.nextPageToken;
     } while (pageToken && rows.length < MAX_ROWS);
-    return { rows, truncated: pageToken !== "" };
+    return { rows, index, truncated: pageToken !== "" };
   };
   const identity = ["all", method, request];
   const known = cached(identity, load, Infinity).data?.rows.length ?? 0;
@@ -71,6 +74,16 @@ export function queryAll(method, request, rowsOf) {
 
 export const changefeedList = () => queryAll("Changefeeds/ListChangefeeds", {}, (page) => page.changefeeds);
 export const groupList = () => queryAll("Groups/ListGroups", {}, (page) => page.groups);
+
+/** @param {string} group */
+export const shardList = (group) => queryAll("Groups/ListShards", { group }, (page) => page.shards);
+
+/** @param {string} name */
+export const isPaused = (name) =>
+  query("Groups/GetGroup", { name, settingsOnly: true }, 2).data?.group?.status === "GROUP_STATUS_PAUSED";
+
+/** Pages use the words of replication only once the cluster is known to have a changefeed. */
+export const replicates = () => Boolean(query("Changefeeds/ListChangefeeds", { pageSize: 1 }, 2).data?.changefeeds.length);
 
 /** Polls the cluster's status, with each server's own. */
 export const clusterStatus = (period = 2) => query("Cluster/GetStatus", { probeMembers: true }, period);

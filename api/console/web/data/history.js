@@ -20,6 +20,19 @@ export const eventsIn = (request, range) =>
   cached(["events", request, range], () => read("History/ListEvents", { ...request, ...bounds(range) }), range.until ? 10 : 3);
 
 /**
+ * Returns the nodes that recent events name. That includes workers that have ended, which the list of nodes leaves out.
+ * @param {Range} range
+ */
+export function nodesInEvents(range) {
+  const request = { kinds: ["node"], pageSize: 2000 };
+  const load = async () => {
+    const { events } = await read("History/ListEvents", { ...request, ...bounds(range) });
+    return [...new Set(events.map(({ node }) => node))].filter(Boolean);
+  };
+  return cached(["nodes in events", range], load, 10).data ?? [];
+}
+
+/**
  * @param {string[]} names
  * @param {Range} range
  * @param {number} maxPoints

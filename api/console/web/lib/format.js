@@ -40,6 +40,18 @@ export function duration(value) {
   return s < 172800 ? `${Math.round(s / 3600)} h` : `${Math.round(s / 86400)} d`;
 }
 
+/**
+ * Formats a duration and its limit, in a smaller unit if rounding would make a breach look like the limit itself.
+ * @param {number | string} valueMs
+ * @param {number | string} limitMs
+ * @returns {[value: string, limit: string]}
+ */
+export function againstLimit(valueMs, limitMs) {
+  const [value, limit] = [Number(valueMs), Number(limitMs)];
+  if (value <= limit || duration(value) !== duration(limit)) return [duration(value), duration(limit)];
+  return [`${count(value < 10_000 ? value / 1000 : Math.ceil(value / 1000))} s`, `${count(limit / 1000)} s`];
+}
+
 /** @param {number | string} unixMs */
 export const clockTime = (unixMs) => times.format(Number(unixMs));
 

@@ -20,9 +20,10 @@ let troubles;
 /** @param {Span} span */
 function describe(span) {
   const owner = span.node ? `${word(span.phase)} on ${span.node}` : "absent";
-  if (span.shard) return `Shard ${span.table.changefeed}/${span.shard}, ${owner}`;
-  const trouble = troubles?.of(span);
-  return `Dispatcher ${span.id}, ${span.table.label}, ${keys(span)}, ${trouble ? `${trouble.state}, ` : ""}${owner}`;
+  const subject = span.shard
+    ? `Shard ${span.table.changefeed}/${span.shard}`
+    : `Dispatcher ${span.id}, ${span.table.label}, ${keys(span)}`;
+  return [subject, troubles?.of(span)?.state, owner].filter(Boolean).join(", ");
 }
 
 /** @param {MouseEvent} event */
@@ -61,7 +62,7 @@ export function mapCanvas(selected) {
     ondblclick: (/** @type {MouseEvent} */ event) => open(spanUnder(event)),
     onmousemove: hover,
   });
-  const label = "Ownership map. Arrow keys select a span, and Enter opens it. The list view has the same data as a table.";
+  const label = "Ownership map. Arrow keys select a cell, and Enter opens it. The list view has the same data as a table.";
   return [
     h(
       "div",

@@ -4,7 +4,7 @@
 /** @import { Params } from "../lib/route.js" */
 /** @import { Troubles } from "./trouble.js" */
 
-import { hasEnded } from "../data/cluster.js";
+import { hasEnded, replicates } from "../data/cluster.js";
 import { h, inputValue } from "../lib/dom.js";
 import { compareNames, count } from "../lib/format.js";
 import { setParams } from "../lib/route.js";
@@ -59,9 +59,11 @@ export function filters(ownership, { changefeed = "", table = "", view }, { cell
   const zoom = (symbol, label, size) =>
     button(symbol, () => size && setParams({ cell: String(size) }), { "aria-label": label, "aria-disabled": !size });
   const list = view === "list";
+  const [label, all] = replicates() ? ["Changefeed", "All changefeeds and groups"] : ["Group", "All groups"];
   return toolbar(
-    select("Changefeed", "changefeed", changefeed, [["", "All changefeeds and groups"], ...names.map((name) => [name, name])]),
-    h("input", { type: "search", "aria-label": "Filter tables", placeholder: "Filter tables", value: table, oninput }),
+    select(label, "changefeed", changefeed, [["", all], ...names.map((name) => [name, name])]),
+    (replicates() || table) &&
+      h("input", { type: "search", "aria-label": "Filter tables", placeholder: "Filter tables", value: table, oninput }),
     button("List view", () => setParams({ view: list ? "" : "list", page: "" }), { "aria-pressed": list }),
     !list && [
       select("Colouring", "colour", changesOnly ? "changes" : "owners", [
@@ -85,7 +87,7 @@ export function legend(ownership, tables, highlighted, troubles) {
   const owned = new Map();
   for (const table of tables) for (const { node } of table.spans) owned.set(node, (owned.get(node) ?? 0) + 1);
   const names = new Set(tables.map(({ changefeed }) => changefeed));
-  const onlyGroups = tables.length > 0 && tables.every(({ shard }) => shard);
+  const onlyGroups = tables.length > 0 ? tables.every(({ shard }) => shard) : !replicates();
   // Autoscaled workers that have ended would crowd out the others.
   const nodes = [...ownership.nodes.values()]
     .filter((node) => (node.group ? !hasEnded(node) && names.has(node.group) : !onlyGroups))
@@ -107,11 +109,12 @@ export function legend(ownership, tables, highlighted, troubles) {
     moved: "previous owner",
     created: onlyGroups ? "new shard" : "new span",
   }).map(([mark, text]) => h("li", {}, h("span", { class: `mark ${mark}` }), text));
-  // The marks of stalls and lag are those of tables. A group's page has the state of its shards.
-  const symbols = onlyGroups
-    ? []
-    : troubles &&
-      TROUBLES.map((trouble, i) => h("li", {}, symbol(trouble), `${count(troubles.counts[i] ?? 0)} ${trouble.state}`));
+  const symbols =
+    troubles &&
+    TROUBLES.map(
+      (trouble, i) =>
+        (trouble.ofShards || !onlyGroups) && h("li", {}, symbol(trouble), `${count(troubles.counts[i] ?? 0)} ${trouble.state}`),
+    );
   return h(
     "div",
     { class: "legend" },

@@ -2,11 +2,12 @@
 
 /** @import { Span, Table } from "../data/ownership.js" */
 /** @import { Troubles } from "./trouble.js" */
+/** @import { Column } from "../ui/widgets.js" */
 
 import { h } from "../lib/dom.js";
 import { count, keys, word } from "../lib/format.js";
 import { setParams } from "../lib/route.js";
-import { dispatcherLink, operatorLink, ownerLink } from "../ui/links.js";
+import { dispatcherLink, operatorLink, ownerLink, shardLink } from "../ui/links.js";
 import { button, table, toned } from "../ui/widgets.js";
 
 const PAGE_SIZE = 100;
@@ -28,14 +29,23 @@ export function spanList(tables, node, requestedPage, troubles) {
     const text = troubles?.of(span)?.state ?? word(span.phase);
     return toned(text === "running" ? "" : "warning", text);
   };
+  /** @type {Column<Span>[]} */
+  const subject = tables.every(({ shard }) => shard)
+    ? [
+        { label: "Group", cell: (span) => span.table.changefeed },
+        { label: "Shard", wide: true, cell: (span) => shardLink(span.table.changefeed, span.shard) },
+      ]
+    : [
+        { label: "Dispatcher", cell: (span) => dispatcherLink(span.id) },
+        { label: "Changefeed or group", cell: (span) => span.table.changefeed },
+        { label: "Table or shard", wide: true, cell: (span) => span.shard || span.table.label },
+        { label: "Keys", cell: (span) => (span.shard ? "–" : keys(span)) },
+      ];
   const rows = table(spans.slice(page * PAGE_SIZE, (page + 1) * PAGE_SIZE), {
     key: (span) => span.id,
-    empty: "No span matches.",
+    empty: "Nothing matches.",
     columns: [
-      { label: "Dispatcher", cell: (span) => dispatcherLink(span.id) },
-      { label: "Changefeed or group", cell: (span) => span.table.changefeed },
-      { label: "Table or shard", wide: true, cell: (span) => span.shard || span.table.label },
-      { label: "Keys", cell: (span) => (span.shard ? "–" : keys(span)) },
+      ...subject,
       { label: "Owner", cell: (span) => ownerLink(span.node) },
       { label: "State", cell: state },
       { label: "Operator", cell: (span) => operatorLink(span.operator) },

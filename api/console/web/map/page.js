@@ -116,7 +116,7 @@ export function mapPage(params) {
   const selected = ownership?.spans.get(params.dispatcher ?? "");
   const troubles = ownership && ownersShown && !at ? troubledSpans(ownership, params.changefeed) : undefined;
   const content = loaded(result, ({ spans }) => {
-    if (tables.length === 0) return note(spans.size > 0 ? "No table matches the filter." : "There are no dispatchers.");
+    if (tables.length === 0) return note(spans.size > 0 ? "Nothing matches the filter." : "The cluster has no work yet.");
     return view === "list" ? spanList(tables, node, Number(params.page) || 0, troubles) : mapCanvas(selected);
   });
   const suspect = ownership && suspectNodes(ownership, at ? [] : (nodeList().data?.nodes ?? []));

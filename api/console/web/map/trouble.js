@@ -14,10 +14,10 @@ import { h } from "../lib/dom.js";
  */
 // biome-ignore format: one line for each symbol
 export const TROUBLES = /** @type {const} */ ([
-  { state: "stalled", tone: "critical", shape: [[2, 2, 2, 5], [5, 2, 2, 5]] },
-  { state: "skipped", tone: "critical", shape: [[2, 4, 5, 1]] },
-  { state: "lagging", tone: "warning", shape: [[3, 2, 1, 4], [3, 5, 4, 1]] },
-  { state: "copying", tone: "link", shape: [[4, 2, 1, 5], [2, 4, 5, 1]] },
+  { state: "stalled", ofShards: true, tone: "critical", shape: [[2, 2, 2, 5], [5, 2, 2, 5]] },
+  { state: "skipped", ofShards: false, tone: "critical", shape: [[2, 4, 5, 1]] },
+  { state: "lagging", ofShards: true, tone: "warning", shape: [[3, 2, 1, 4], [3, 5, 4, 1]] },
+  { state: "copying", ofShards: false, tone: "link", shape: [[4, 2, 1, 5], [2, 4, 5, 1]] },
 ]);
 export const GRID = 9;
 /** The leader examines every span for each request, so a larger cluster is asked less often. */
@@ -31,7 +31,7 @@ const SPANS_PER_SECOND = 8000;
  */
 export function troubledSpans(ownership, changefeed) {
   const load = async () => {
-    const response = await read("Monitoring/ListTroubledSpans", { changefeed });
+    const response = await read("Monitoring/ListTroubledSpans", { changefeed, includeGroups: true });
     if (response.header?.stale) return undefined;
     /** @type {Map<number, Trouble>} */
     const byId = new Map();

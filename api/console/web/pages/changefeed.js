@@ -14,7 +14,7 @@ import { recentEvents } from "../ui/events.js";
 import { barrierLink, entryLink, link } from "../ui/links.js";
 import { currentRange } from "../ui/range.js";
 import { barrierKind, barrierState, changefeedState, lag, readsPostgres, retainedWal, throughput } from "../ui/status.js";
-import { badge, buttonLink, facts, halves, loaded, pageHeader, section, table, tiles, toned } from "../ui/widgets.js";
+import { badge, buttonLink, facts, halves, loaded, note, pageHeader, section, table, tiles, toned } from "../ui/widgets.js";
 import { flow, tableRemarks } from "./changefeeds.js";
 import { tableSection } from "./tables.js";
 import { lastVerification, ownVerification } from "./verification.js";
@@ -76,9 +76,9 @@ function figures(changefeed) {
 
 /** @param {string} changefeed */
 function barrierList(changefeed) {
-  const ended = query("Barriers/ListBarriers", { changefeed, ended: true, pageSize: 5 }, 2).data?.barriers ?? [];
-  return loaded(query("Barriers/ListBarriers", { changefeed, pageSize: 50 }), ({ barriers }) =>
-    table([...barriers, ...ended], {
+  const ended = query("Barriers/ListBarriers", { changefeed, ended: true, pageSize: 5 }, 2).data;
+  return loaded(query("Barriers/ListBarriers", { changefeed, pageSize: 50 }), ({ barriers, nextPageToken }) => [
+    table([...barriers, ...(ended?.barriers ?? [])], {
       key: (barrier) => `${barrier.run} ${position(barrier.at)}`,
       empty: "None is in progress or retained.",
       columns: [
@@ -87,7 +87,8 @@ function barrierList(changefeed) {
         { label: "Statement", wide: true, cell: (barrier) => h("code", {}, barrier.spec?.statement || barrierKind(barrier)) },
       ],
     }),
-  );
+    (nextPageToken || ended?.nextPageToken) && note("There are more. List them with weir barrier list."),
+  ]);
 }
 
 /** @param {api.Changefeed} changefeed */

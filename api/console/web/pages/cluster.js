@@ -3,7 +3,7 @@
 /** @import * as api from "#api" */
 /** @import { View } from "../ui/widgets.js" */
 
-import { clusterStatus, isWorking, leaderless, nodeList } from "../data/cluster.js";
+import { clusterStatus, isWorking, leaderless, nodeList, replicates } from "../data/cluster.js";
 import { bytes, count, duration, labels, word } from "../lib/format.js";
 import { href } from "../lib/route.js";
 import { concernsAbout } from "../ui/concerns.js";
@@ -17,6 +17,7 @@ import { badge, bar, buttonLink, caption, emptyState, loaded, pageHeader, sectio
 function agents() {
   const result = nodeList();
   const rows = result.data?.nodes.filter((node) => !node.group) ?? [];
+  if (rows.length === 0 && !replicates()) return undefined;
   const most = Math.max(...rows.map((node) => node.placements));
   const content = loaded(result, () =>
     listing(
@@ -38,7 +39,7 @@ function agents() {
           { label: "Version", order: ({ version }) => version, cell: ({ version }) => version || "–" },
           { label: "Heartbeat", cell: ({ lease }) => (lease ? `${duration(lease.heardAgeMs)} ago` : "–"), numeric: true },
           {
-            label: "Dispatchers",
+            label: replicates() ? "Dispatchers" : "Placements",
             order: ({ placements }) => placements,
             cell: (node) => [link(href("map", { node: node.name }), count(node.placements)), bar(node.placements / most, "busy")],
             numeric: true,

@@ -4,8 +4,8 @@
 /** @import { Params } from "../lib/route.js" */
 /** @import { View } from "../ui/widgets.js" */
 
-import { changefeedList, groupList, nodeList } from "../data/cluster.js";
-import { eventsIn } from "../data/history.js";
+import { changefeedList, groupList, nodeList, replicates } from "../data/cluster.js";
+import { eventsIn, nodesInEvents } from "../data/history.js";
 import { h } from "../lib/dom.js";
 import { capitalize, compareNames, nonzero } from "../lib/format.js";
 import { href, route, setParams } from "../lib/route.js";
@@ -72,10 +72,15 @@ export function eventsPage({ changefeed, group, node, kind = "", offset }) {
     pageToken: offset,
   };
   const filters = [
-    select("Kind", "kind", kind, KINDS),
+    select(
+      "Kind",
+      "kind",
+      kind,
+      KINDS.filter(([value]) => value !== "schema" || value === kind || replicates()),
+    ),
     objectFilter("changefeed", changefeedList().data?.rows),
     objectFilter("group", groupList().data?.rows),
-    objectFilter("node", nodeList().data?.nodes),
+    objectFilter("node", [...(nodeList().data?.nodes ?? []), ...nodesInEvents(range).map((name) => ({ name }))]),
   ];
   return {
     title: "Events",

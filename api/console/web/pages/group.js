@@ -3,19 +3,19 @@
 /** @import { Metric } from "../ui/chart.js" */
 /** @import { View } from "../ui/widgets.js" */
 
-import { groupActions } from "../actions/groups.js";
-import { leaderless, nodeList, query, queryAll } from "../data/cluster.js";
+import { groupActions, resumeShard } from "../actions/groups.js";
+import { leaderless, nodeList, query, shardList } from "../data/cluster.js";
 import { h } from "../lib/dom.js";
-import { count, duration, labels, nonzero, plural } from "../lib/format.js";
+import { againstLimit, count, duration, labels, nonzero, plural } from "../lib/format.js";
 import { href } from "../lib/route.js";
-import { charts } from "../ui/chart.js";
+import { charts, wasMeasured } from "../ui/chart.js";
 import { concernCards } from "../ui/concerns.js";
 import { recentEvents } from "../ui/events.js";
 import { link, ownerLink, shardLink } from "../ui/links.js";
 import { listing, urgency } from "../ui/listing.js";
 import { currentRange } from "../ui/range.js";
-import { failure, shardMap, shardState } from "../ui/shards.js";
-import { groupState, nodeState, nodeStatus, runningShards } from "../ui/status.js";
+import { failure, isParkedOnRequest, shardColumns, shardMap, shardState } from "../ui/shards.js";
+import { groupState, lagTone, nodeState, nodeStatus, runningShards } from "../ui/status.js";
 import {
   badge,
   bar,
@@ -29,19 +29,17 @@ import {
   table,
   tiles,
   toned,
+  toolbar,
 } from "../ui/widgets.js";
 
 const [SHOWN_WORKERS, SHOWN_FAILURES] = [50, 3];
 
 /** @type {Metric[]} */
 const METRICS = [
-  { title: "Running shards", column: "runningShards", unit: "count" },
+  { title: "Healthy shards", column: "runningShards", unit: "count" },
   { title: "Live workers", column: "workers", unit: "count" },
   { title: "Load per second", column: "rowsPerSecond", unit: "count" },
 ];
-
-/** @param {string} group */
-const shardList = (group) => queryAll("Groups/ListShards", { group }, (page) => page.shards);
 
 /**
  * Lists a worker's labels, and those that the group requires and the worker lacks.
@@ -87,68 +85,77 @@ function workers({ name, placement }) {
   return section("Workers", content);
 }
 
-/** @param {string} group */
-function failingShards(group) {
-  const failing = shardList(group).data?.rows.filter(({ reason }) => reason) ?? [];
-  const cards = failing
-    .slice(0, SHOWN_FAILURES)
-    .map((shard) => h("li", { key: shard.name }, h("h3", {}, "Shard ", shardLink(group, shard.name)), failure(shard)));
-  const rest = failing.length - cards.length;
-  return (
-    cards.length > 0 &&
-    section("Shards with a problem", h("ul", { class: "cards" }, cards), rest > 0 && `and ${count(rest)} more`)
-  );
+/**
+ * Shows the first few of some shards as cards.
+ * @param {string} title
+ * @param {string} group
+ * @param {(shard: api.Shard) => boolean} selects
+ */
+function shardCards(title, group, selects) {
+  const { rows = [], index } = shardList(group).data ?? {};
+  const selected = rows.filter(selects);
+  const card = (/** @type {api.Shard} */ shard) =>
+    h(
+      "li",
+      { key: shard.name },
+      h("h3", {}, "Shard ", shardLink(group, shard.name)),
+      failure(shard),
+      shard.parked && toolbar(resumeShard(group, shard.name, index)),
+    );
+  const cards = selected.slice(0, SHOWN_FAILURES).map(card);
+  const rest = selected.length - cards.length;
+  return cards.length > 0 && section(title, h("ul", { class: "cards" }, cards), rest > 0 && `and ${count(rest)} more`);
 }
 
-/** @param {string} group */
-function shards(group) {
-  const result = shardList(group);
-  const content = loaded(result, (list) =>
+/** @param {api.Group} group */
+function shards({ name: group, status }) {
+  const content = loaded(shardList(group), (list) =>
     listing(list, {
       noun: "shards",
       key: ({ dispatcher }) => dispatcher,
       text: ({ name, node }) => `${name} ${node}`,
-      state: shardState,
+      state: (shard) => shardState(shard, status === "GROUP_STATUS_PAUSED"),
       empty: note(`The group has no shard. Add some with weir group add ${group}.`),
-      columns: [
-        {
-          label: "Shard",
-          wide: true,
-          order: ({ name }) => name,
-          cell: (shard) => [shardLink(group, shard.name), caption(shard.error || shard.detail || shard.reason)],
-        },
-        { label: "State", order: (shard) => urgency(shardState(shard)), cell: (shard) => badge(...shardState(shard)) },
-        { label: "Worker", order: ({ node }) => node, cell: ({ node }) => ownerLink(node) },
-        {
-          label: "Lag",
-          numeric: true,
-          order: ({ lagMs }) => Number(lagMs ?? -1),
-          cell: ({ lagMs }) => (lagMs ? duration(lagMs) : "–"),
-        },
-        { label: "Total load", numeric: true, order: ({ load }) => Number(load), cell: ({ load }) => count(load) },
-        { label: "Failures", numeric: true, order: ({ failures }) => failures, cell: ({ failures }) => count(failures) },
-        { label: "Token", numeric: true, cell: ({ token }) => nonzero(token) ?? "–" },
-      ],
+      columns: Object.values(shardColumns(group)),
     }),
   );
-  return section("Shards", content);
+  return section("Shards", content, "open a shard to move, park or resume it");
+}
+
+/** @param {api.Group} group */
+function whyLagIsUnknown({ name, status }) {
+  if (leaderless()) return "only a leader knows it";
+  if (status === "GROUP_STATUS_PAUSED") return "the group is paused";
+  const [first, ...others] = shardList(name).data?.rows.filter(({ lagMs }) => lagMs === undefined) ?? [];
+  if (!first) return "it has not been measured yet";
+  const rest = others.length > 0 ? ` and ${count(others.length)} more` : "";
+  return `not measured for shard ${first.name} (${shardState(first)[1]})${rest}`;
+}
+
+/** @param {api.Group} group */
+function lagTile(group) {
+  const { lag } = group;
+  if (!lag) return tiles([{ label: "Lag", value: "unknown", detail: whyLagIsUnknown(group) }]);
+  const [value, limit] = againstLimit(lag.lagMs, lag.limitMs);
+  return tiles([{ label: "Lag", value, detail: `in shard ${lag.shard}, limit ${limit}`, tone: lagTone(lag) }]);
 }
 
 /**
- * Shows the lag if the workers measure it, and what the group's health rests on.
+ * Shows the lag if the workers measure it or have done so, and what the group's health rests on.
  * @param {api.Group} group
  * @param {ReturnType<typeof currentRange>} range
  */
-function watchers({ name, lag, watchedBy, unwatched }, range) {
+function watchers(group, range) {
+  const { name, lag, highestLags, watchedBy, unwatched } = group;
+  const limitMs = nonzero((lag ?? highestLags[0])?.limitMs);
   /** @type {Metric} */
-  const metric = { title: "Lag", column: "lagSeconds", unit: "seconds", threshold: Number(lag?.limitMs ?? 0) / 1000 };
-  const detail = lag && `in shard ${lag.shard}, limit ${duration(lag.limitMs)}`;
+  const metric = { title: "Lag", column: "lagSeconds", unit: "seconds", threshold: limitMs ? Number(limitMs) / 1000 : undefined };
   const names = watchedBy.map((watcher) => watcher.replaceAll("_", " ")).join(", ");
   return h(
     "div",
     { key: "watchers" },
-    (lag || watchedBy.includes("lag")) && [
-      tiles([{ label: "Lag", value: lag ? duration(lag.lagMs) : "unknown", detail }]),
+    (lag || watchedBy.includes("lag") || wasMeasured(name, range, metric.column)) && [
+      lagTile(group),
       charts(name, range, [metric]),
     ],
     names && note(`Watched by: ${names}. ${unwatched}`),
@@ -183,17 +190,26 @@ function watermarkTile({ watermark, watermarkHolder }) {
   return Number(watermark) > 0 && h("div", { key: "watermark" }, tiles([tile]));
 }
 
-/** @param {api.Group} group */
-function content(group) {
-  const { name, parked } = group;
+/** @param {string} group A shard can run without being healthy, for example if only its lag cannot be measured. */
+function runningWithProblem(group) {
+  const rows = shardList(group).data?.rows.filter(({ phase, working }) => phase === "PHASE_RUNNING" && !working) ?? [];
+  return rows.length > 0 && !leaderless() ? `${count(rows.length)} more running with a problem` : undefined;
+}
+
+/**
+ * @param {api.Group} group
+ * @param {api.ResponseHeader | undefined} header
+ */
+function content(group, header) {
+  const { name, parked, parkedOnRequest } = group;
   const range = currentRange("1h");
   const figures = tiles([
-    { label: "Running shards", value: runningShards(group) },
+    { label: "Healthy shards", value: runningShards(group), detail: runningWithProblem(name) },
     { label: "Live workers", value: leaderless() ? "–" : count(group.workers) },
-    { label: "Parked shards", value: count(parked), tone: parked > 0 ? "critical" : "" },
+    { label: "Parked shards", value: count(parked), tone: parked > parkedOnRequest ? "critical" : "" },
   ]);
   return [
-    concernCards(group.concerns),
+    concernCards(group.concerns, header),
     group.barrier && openBarrier(group.barrier),
     watermarkTile(group),
     watchers(group, range),
@@ -201,12 +217,13 @@ function content(group) {
     group.shards > 0 &&
       section(
         "Map",
-        loaded(shardList(name), ({ rows }) => shardMap(name, rows)),
+        loaded(shardList(name), ({ rows }) => shardMap(name, rows, group.status === "GROUP_STATUS_PAUSED")),
         "in the colours of the workers",
       ),
-    failingShards(name),
+    shardCards("Shards with a problem", name, (shard) => shard.reason !== "" && !isParkedOnRequest(shard)),
+    shardCards("Parked on request", name, isParkedOnRequest),
     h("div", { key: "figures" }, figures, charts(name, range, METRICS)),
-    shards(name),
+    shards(group),
     halves(
       recentEvents("Recent errors", { group: name, onlyProblems: true }, range),
       recentEvents("Recent activity", { group: name, kinds: ["request", "node", "resolved"] }, range),
@@ -232,7 +249,10 @@ export function groupPage({ name = "" }) {
       group.placement?.spreadBy && `, spread by ${group.placement.spreadBy}`,
       group.protected && ", protected from removal",
     ],
-    actions: group && [groupActions(group), buttonLink(href("map", { changefeed: name }), "Owners over time")],
+    actions: group && [
+      groupActions(group, result.data?.header?.index),
+      buttonLink(href("map", { changefeed: name }), "Owners over time"),
+    ],
   });
-  return { title: `Group ${name}`, body: [header, loaded(result, () => group && content(group))] };
+  return { title: `Group ${name}`, body: [header, loaded(result, () => group && content(group, result.data?.header))] };
 }

@@ -10,8 +10,8 @@ import { count, duration } from "../lib/format.js";
 import { groupLink } from "../ui/links.js";
 import { listing, urgency } from "../ui/listing.js";
 import { withTrend } from "../ui/sparkline.js";
-import { groupState, runningShards } from "../ui/status.js";
-import { badge, copyable, emptyState, loaded, pageHeader } from "../ui/widgets.js";
+import { groupState, lagTone, runningShards } from "../ui/status.js";
+import { badge, copyable, emptyState, loaded, pageHeader, toned } from "../ui/widgets.js";
 
 /** @type {Shape<api.Group>} */
 export const groupShape = {
@@ -19,7 +19,12 @@ export const groupShape = {
   key: ({ id }) => id,
   text: ({ name }) => name,
   state: groupState,
-  empty: emptyState("grid", "No groups yet", "Start a worker to create one.", copyable("weir run NAME -- COMMAND")),
+  empty: emptyState(
+    "grid",
+    "No groups yet",
+    "Create a group, and then start its workers, for example with weir run NAME -- COMMAND.",
+    copyable("weir group create NAME --shards 8"),
+  ),
   columns: [
     { label: "Group", wide: true, order: ({ name }) => name, cell: ({ name }) => groupLink(name) },
     { label: "Health", order: (row) => urgency(groupState(row)), cell: (row) => badge(...groupState(row)) },
@@ -27,10 +32,11 @@ export const groupShape = {
       label: "Lag",
       numeric: true,
       order: ({ lag }) => Number(lag?.lagMs ?? -1),
-      cell: (row, shown) => (row.lag ? withTrend(duration(row.lag.lagMs), row, shown, "lagSeconds", 5) : "–"),
+      cell: (row, shown) =>
+        row.lag ? withTrend(toned(lagTone(row.lag), duration(row.lag.lagMs)), row, shown, "lagSeconds", 5) : "–",
     },
     {
-      label: "Running shards",
+      label: "Healthy shards",
       numeric: true,
       order: ({ running }) => running,
       cell: (row, shown) => withTrend(runningShards(row), row, shown, "runningShards"),

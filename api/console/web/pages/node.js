@@ -3,17 +3,19 @@
 /** @import { View } from "../ui/widgets.js" */
 
 import { nodeActions } from "../actions/nodes.js";
-import { nodeNoun, query } from "../data/cluster.js";
+import { hasEnded, nodeNoun, query, shardList } from "../data/cluster.js";
 import { h } from "../lib/dom.js";
 import { capitalize, count, duration, keys, labels, plural, tableOf, waiting, word } from "../lib/format.js";
 import { href } from "../lib/route.js";
 import { concernsAbout } from "../ui/concerns.js";
 import { recentEvents } from "../ui/events.js";
 import { entryList } from "../ui/history.js";
-import { dispatcherLink, entryLink, groupLink, shardLink, workLink } from "../ui/links.js";
+import { dispatcherLink, entryLink, groupLink, workLink } from "../ui/links.js";
+import { listing } from "../ui/listing.js";
 import { chip } from "../ui/owners.js";
+import { shardColumns, shardState } from "../ui/shards.js";
 import { leaseLeft, nodeStatus } from "../ui/status.js";
-import { buttonLink, columns, facts, loaded, pageHeader, pager, section, table, toned } from "../ui/widgets.js";
+import { buttonLink, columns, facts, loaded, note, pageHeader, pager, section, table, toned } from "../ui/widgets.js";
 
 /** @param {api.GetNodeResponse} response */
 function state({ node }) {
@@ -41,19 +43,22 @@ function state({ node }) {
   });
 }
 
-/** @param {api.ListDispatchersResponse} list */
-function shardTable({ dispatchers, nextPageToken }) {
-  const rows = table(dispatchers, {
-    key: (d) => d.id,
-    empty: nextPageToken ? "None on this page." : "The worker owns no shard.",
-    columns: [
-      { label: "Shard", wide: true, cell: (d) => shardLink(d.changefeed, d.table) },
-      { label: "Phase", cell: phase },
-      { label: "Total load", cell: (d) => count(d.progress?.rows ?? 0), numeric: true },
-      { label: "Token", cell: (d) => d.epoch, numeric: true },
-    ],
-  });
-  return [rows, pager(nextPageToken)];
+/** @param {api.Node} worker */
+function shardTable({ name, group }) {
+  const { shard, state, lag, load, token } = shardColumns(group);
+  return loaded(shardList(group), ({ rows, truncated }) =>
+    listing(
+      { rows: rows.filter(({ node }) => node === name), truncated },
+      {
+        noun: "shards",
+        key: ({ dispatcher }) => dispatcher,
+        text: (row) => row.name,
+        state: (row) => shardState(row),
+        empty: note("The worker owns no shard."),
+        columns: [shard, state, lag, load, token],
+      },
+    ),
+  );
 }
 
 /** @param {api.Dispatcher} d */
@@ -86,14 +91,14 @@ export function nodePage({ name = "", page }) {
   const header = pageHeader({
     title: [node && chip(name), `${capitalize(noun)} `, h("bdi", {}, name)],
     summary: node && [
-      `The ${noun} is `,
-      nodeStatus(node),
-      ` and owns ${plural(node.placements, node.group ? "shard" : "dispatcher")}. `,
+      hasEnded(node)
+        ? [`The ${noun} has ended: `, nodeStatus(node), ". "]
+        : [`The ${noun} is `, nodeStatus(node), ` and owns ${plural(node.placements, node.group ? "shard" : "dispatcher")}. `],
       waiting(node.drain?.waitsFor),
     ],
     actions: node && [nodeActions(node), buttonLink(href("map", { node: name, changefeed: node.group }), "Show on map")],
   });
-  const dispatchers = node && query("Dispatchers/ListDispatchers", { node: name, pageSize: 25, pageToken: page }, 2);
+  const dispatchers = () => query("Dispatchers/ListDispatchers", { node: name, pageSize: 25, pageToken: page }, 2);
   return {
     title: `${capitalize(noun)} ${name}`,
     body: [
@@ -103,8 +108,8 @@ export function nodePage({ name = "", page }) {
       columns(
         section("State", loaded(result, state)),
         [
-          dispatchers &&
-            section(node.group ? "Shards" : "Dispatchers", loaded(dispatchers, node.group ? shardTable : dispatcherTable)),
+          node &&
+            (node.group ? section("Shards", shardTable(node)) : section("Dispatchers", loaded(dispatchers(), dispatcherTable))),
           recentEvents("Recent events", { node: name }),
         ],
         node && section("History", entryList({ filter: { node: name }, limit: 20 })),

@@ -29,8 +29,10 @@ function state({ operator, header }) {
       !ended && (nonzero(operator.stuckAt) ? ["missed at ", entryLink(operator.stuckAt)] : left > 0 && `in ${duration(left)}`),
     From: operator.from && ownerLink(operator.from),
     To: operator.to && ownerLink(operator.to),
-    "New spans": operator.spans.map(keys).join(", "),
-    Created: operator.made.length > 0 && commas(operator.made.map((id) => dispatcherLink(id, `dispatcher ${id}`))),
+    "New spans": !operator.shard && operator.spans.map(keys).join(", "),
+    Created:
+      operator.made.length > 0 &&
+      commas(operator.made.map((id) => dispatcherLink(id, operator.shard ? `id ${id}` : `dispatcher ${id}`))),
     "Replaced by": nonzero(operator.replacedBy) && operatorLink(operator.replacedBy),
   });
 }

@@ -134,10 +134,10 @@ function excerpt(result, shape) {
 /** @returns {View} */
 export function overviewPage() {
   const { level, title, text } = verdict();
-  const { concerns, total } = concernList().data ?? {};
+  const { concerns, header, total } = concernList().data ?? {};
   const [changefeeds, groups] = [changefeedList(), groupList()];
-  const hasGroups = Boolean(groups.data?.rows.length);
-  const replicates = !hasGroups || changefeeds.data?.rows.length !== 0;
+  const replicates = Boolean(changefeeds.data?.rows.length);
+  const showsGroups = !replicates || Boolean(groups.data?.rows.length);
   const headline = h(
     "div",
     {},
@@ -148,12 +148,12 @@ export function overviewPage() {
     title,
     body: [
       h("header", { class: "headline" }, icon(level ? TONES[level] : "muted"), headline),
-      concernCards(concerns, total),
+      concernCards(concerns, header, total),
       figures(replicates),
       copies(changefeeds.data?.rows ?? []),
       replicates && excerpt(changefeeds, changefeedShape),
       halves(
-        [hasGroups && excerpt(groups, groupShape), inProgress(clusterStatus().data?.runningOperators ?? 0)],
+        [showsGroups && excerpt(groups, groupShape), inProgress(clusterStatus().data?.runningOperators ?? 0)],
         recentEvents("Recent events", {}),
       ),
     ],

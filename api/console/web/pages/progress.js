@@ -3,9 +3,9 @@
 /** @import * as api from "#api" */
 /** @import { Child } from "../lib/dom.js" */
 
-import { nodeList, query } from "../data/cluster.js";
+import { nodeList, query, replicates } from "../data/cluster.js";
 import { h } from "../lib/dom.js";
-import { count, duration, nonzero, position, qualified, waiting } from "../lib/format.js";
+import { count, duration, nonzero, plural, position, qualified, waiting } from "../lib/format.js";
 import { moment } from "../lib/time.js";
 import { changefeedLink, entryLink, nodeLink } from "../ui/links.js";
 import { barrierState, barrierTitle, copyProgress, operatorState, operatorTitle } from "../ui/status.js";
@@ -46,11 +46,11 @@ function barrierCard(barrier, now) {
 }
 
 /** @param {api.Node} node */
-function drainCard({ name, drain }) {
+function drainCard({ name, group, drain }) {
   if (!drain || nonzero(drain.confirmedAt)) return [];
   const left = [
     bar(1 - Number(drain.left) / drain.from, "busy"),
-    `${count(drain.left)} of ${count(drain.from)} dispatchers left`,
+    `${count(drain.left)} of ${plural(drain.from, group ? "shard" : "dispatcher")} left`,
   ];
   const origin = toned("muted", `Requested by ${drain.by} at `, entryLink(drain.since));
   return [card(`drain ${name}`, ["Drain of ", nodeLink(name)], left, waiting(drain.waitsFor), origin)];
@@ -99,7 +99,9 @@ export function inProgress(runningOperators) {
     ];
     return [
       barriers.error?.reason && errorNote(barriers.error),
-      cards.length > 0 ? h("ul", { class: "cards" }, cards) : note("No move, schema change or drain is in progress."),
+      cards.length > 0
+        ? h("ul", { class: "cards" }, cards)
+        : note(`No move${replicates() ? ", schema change" : ""} or drain is in progress.`),
       barriers.data?.nextPageToken && note("More barriers are open. Each changefeed's page lists its own."),
       nextPageToken && note(`At least ${count(Math.max(1, runningOperators - SHOWN))} more running.`),
     ];

@@ -1,12 +1,30 @@
+/** @import * as api from "#api" */
 /** @import { Params } from "../lib/route.js" */
 /** @import { View } from "../ui/widgets.js" */
 
-import { nodeList, query } from "../data/cluster.js";
+import { nodeList, nodeNoun, query } from "../data/cluster.js";
+import { nodesInEvents } from "../data/history.js";
 import { h } from "../lib/dom.js";
 import { parseToken } from "../lib/format.js";
 import { href } from "../lib/route.js";
 import { dispatcherLink, entryLink, link, operatorLink, shardLink, titledNodeLink } from "../ui/links.js";
-import { pageHeader, section } from "../ui/widgets.js";
+import { note, pageHeader, section } from "../ui/widgets.js";
+
+const WEEK_MS = 7 * 86_400_000;
+/** A shard's name alone takes a call for each group. */
+const SEARCHED_GROUPS = 50;
+
+/**
+ * Finds the shards with exactly this name, which may be written GROUP/SHARD.
+ * @param {string} q
+ * @param {api.Group[]} groups
+ */
+function shardsNamed(q, groups) {
+  const [, prefix, rest] = /^([^/]+)\/(.+)$/.exec(q) ?? [];
+  const qualified = groups.filter(({ name }) => name === prefix).map(({ name }) => ({ group: name, shard: rest ?? "" }));
+  const bare = q ? groups.slice(0, SEARCHED_GROUPS).map(({ name }) => ({ group: name, shard: q })) : [];
+  return [...qualified, ...bare].filter((request) => query("Groups/ListShards", request, Infinity).data?.shards.length);
+}
 
 /**
  * @param {Params} params
@@ -16,22 +34,24 @@ export function searchPage({ q = "" }) {
   /** @param {{ name: string }} object */
   const matches = ({ name }) => name.toLowerCase().includes(q.toLowerCase());
   const nodes = nodeList().data?.nodes.filter(matches) ?? [];
-  const changefeeds = query("Changefeeds/ListChangefeeds", { pageSize: 5000 }, Infinity).data?.changefeeds.filter(matches) ?? [];
-  const groups = query("Groups/ListGroups", { pageSize: 5000 }, Infinity).data?.groups.filter(matches) ?? [];
-  const [, group, shard] = /^([^/]+)\/(.+)$/.exec(q) ?? [];
-  const owner = shard && query("Groups/GetOwner", { group, shard }, Infinity).data?.owner;
+  const ended = nodesInEvents({ last: WEEK_MS }).filter((name) => matches({ name }) && !nodes.some((node) => node.name === name));
+  const changefeeds = query("Changefeeds/ListChangefeeds", { pageSize: 5000 }, Infinity).data?.changefeeds ?? [];
+  const groups = query("Groups/ListGroups", { pageSize: 5000 }, Infinity).data?.groups ?? [];
+  const replicates = changefeeds.length > 0;
   const results = [
-    owner && shardLink(group ?? "", owner.shard, `Shard ${q}`),
-    ...groups.map(({ name }) => link(href("group", { name }), `Group ${name}`)),
-    ...(/^\d+$/.test(q) ? [dispatcherLink(q, `Dispatcher ${q}`), entryLink(q, `Log entry ${q}`)] : []),
+    ...shardsNamed(q, groups).map(({ group, shard }) => shardLink(group, shard, `Shard ${group}/${shard}`)),
+    ...groups.filter(matches).map(({ name }) => link(href("group", { name }), `Group ${name}`)),
+    ...(/^\d+$/.test(q) ? [replicates && dispatcherLink(q, `Dispatcher ${q}`), entryLink(q, `Log entry ${q}`)] : []),
     ...(/^\d+\.\d+$/.test(q) ? [operatorLink(parseToken(q), `Operator ${q}`)] : []),
     ...nodes.map(({ name }) => titledNodeLink(name)),
-    ...changefeeds.map(({ name }) => link(href("changefeed", { name }), `Changefeed ${name}`)),
-    link(href("map", { table: q }), `Tables whose name contains “${q}”`),
+    ...ended.map((node) => link(href("events", { node, range: "7d" }), `Events of ${nodeNoun(node)} ${node}`)),
+    ...changefeeds.filter(matches).map(({ name }) => link(href("changefeed", { name }), `Changefeed ${name}`)),
+    replicates && link(href("map", { table: q }), `Tables whose name contains “${q}”`),
+  ].filter(Boolean);
+  const items = results.map((result) => h("li", {}, result));
+  const content = [
+    items.length > 0 ? h("ul", { class: "cards" }, items) : note("Nothing matches. A shard is found only by its whole name."),
+    groups.length > SEARCHED_GROUPS && note(`Only ${SEARCHED_GROUPS} groups were searched for a shard. Search for GROUP/SHARD.`),
   ];
-  const items = results.map((result) => result && h("li", {}, result));
-  return {
-    title: "Search",
-    body: [pageHeader({ title: `Search for “${q}”` }), section("Results", h("ul", { class: "cards" }, items))],
-  };
+  return { title: "Search", body: [pageHeader({ title: `Search for “${q}”` }), section("Results", content)] };
 }

@@ -5,7 +5,8 @@
 /** @import { View } from "../ui/widgets.js" */
 
 import { dispatcherActions } from "../actions/dispatchers.js";
-import { query } from "../data/cluster.js";
+import { parkShard, resumeShard } from "../actions/groups.js";
+import { isPaused, query } from "../data/cluster.js";
 import { h } from "../lib/dom.js";
 import { capitalize, count, nonzero } from "../lib/format.js";
 import { href } from "../lib/route.js";
@@ -13,7 +14,7 @@ import { parseStored } from "../lib/stored.js";
 import { moment } from "../lib/time.js";
 import { concernsAbout } from "../ui/concerns.js";
 import { groupLink, operatorLink, ownerLink } from "../ui/links.js";
-import { failure, shardState } from "../ui/shards.js";
+import { failure, isParkedOnRequest, shardLag, shardState } from "../ui/shards.js";
 import { badge, buttonLink, facts, halves, loaded, note, pageHeader, section, table } from "../ui/widgets.js";
 
 const SHOWN_WORKERS = 20;
@@ -22,12 +23,15 @@ const SHOWN_WORKERS = 20;
  * @param {api.Shard} shard
  * @param {api.Dispatcher | undefined} current
  */
-function state({ node, token, sinceUnixMs, pinnedNode, load }, current) {
+function state(shard, current) {
+  const { node, token, sinceUnixMs, pinnedNode, load } = shard;
   return facts({
     Worker: ownerLink(node),
     Token: nonzero(token),
     Since: nonzero(sinceUnixMs) && moment(sinceUnixMs),
     "Pinned to": pinnedNode && ownerLink(pinnedNode),
+    Lag: shardLag(shard),
+    "Load per second": current && nonzero(current.loadPerSecond) && count(current.loadPerSecond),
     "Load under this token": nonzero(load) && count(load),
     "Running operator": current && nonzero(current.operator) && operatorLink(current.operator),
   });
@@ -71,6 +75,21 @@ function formerOwners({ records }) {
 }
 
 /**
+ * A parked or paused shard cannot be moved. One that an error has parked can be parked on request, which ends its concern.
+ * @param {api.Shard} shard
+ * @param {api.Dispatcher} current
+ * @param {string | undefined} seenIndex
+ */
+function actions(shard, current, seenIndex) {
+  const group = current.changefeed;
+  return [
+    shard.parked ? resumeShard(group, shard.name, seenIndex) : !isPaused(group) && dispatcherActions(current),
+    !isParkedOnRequest(shard) && parkShard(group, shard.name, seenIndex),
+    buttonLink(href("map", { changefeed: group, dispatcher: current.id }), "Show on map"),
+  ];
+}
+
+/**
  * @param {Params} params
  * @returns {View}
  */
@@ -82,13 +101,14 @@ export function shardPage({ group = "", name = "" }) {
   const header = pageHeader({
     context: groupLink(group),
     title: ["Shard ", h("bdi", {}, name)],
-    status: shard && badge(...shardState(shard)),
-    actions: current && [dispatcherActions(current), buttonLink(href("map", { changefeed: group, ...about }), "Show on map")],
+    status: shard && badge(...shardState(shard, isPaused(group))),
+    actions: shard && current && actions(shard, current, result.data?.header?.index),
   });
   const content = loaded(result, () => {
     if (!shard || !about) return note("The group has no such shard.");
     return [
-      shard.reason && section("Problem", h("ul", { class: "cards" }, h("li", {}, failure(shard)))),
+      shard.reason &&
+        section(isParkedOnRequest(shard) ? "Parked" : "Problem", h("ul", { class: "cards" }, h("li", {}, failure(shard)))),
       !shard.reason && concernsAbout((concern) => concern.group === group && concern.shard === name),
       halves(
         section("State", state(shard, current)),

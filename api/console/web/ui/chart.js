@@ -164,6 +164,15 @@ class Chart extends HTMLElement {
 customElements.define("weir-chart", Chart);
 
 /**
+ * Reports whether a chart would have anything to show.
+ * @param {string} name
+ * @param {Range} range
+ * @param {Metric["column"]} column
+ */
+export const wasMeasured = (name, range, column) =>
+  Boolean(seriesIn([name], range, POINTS).data?.series[0]?.[column].some((value) => value >= 0));
+
+/**
  * Shows a changefeed's or a group's charts, with the controls for their time range.
  * @param {string} name
  * @param {Range} range
@@ -175,7 +184,8 @@ export function charts(name, range, metrics) {
     const value = result.data && { ...metric, response: result.data };
     const highest = value ? Math.max(...valuesOf(value)) : -1;
     const peak = highest >= 0 && `peak ${UNITS[metric.unit].format(highest)}`;
-    const chart = peak && h("weir-chart", { value, role: "img", "aria-label": `${metric.title} over time, ${peak}` });
+    const limit = metric.threshold === undefined ? "" : `, limit ${UNITS[metric.unit].format(metric.threshold)}`;
+    const chart = peak && h("weir-chart", { value, role: "img", "aria-label": `${metric.title} over time, ${peak}${limit}` });
     return section(
       metric.title,
       loaded(result, () => chart || note("Nothing was measured in this time range.")),

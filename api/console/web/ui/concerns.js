@@ -3,7 +3,7 @@
 /** @import * as api from "#api" */
 
 import { needsRecopy, recopy, resume, resumeWithRecopy } from "../actions/changefeeds.js";
-import { resumeGroup } from "../actions/groups.js";
+import { resumeFailedShards, resumeGroup, resumeShard } from "../actions/groups.js";
 import { clearDrain } from "../actions/nodes.js";
 import { verify } from "../actions/verification.js";
 import { leaderless, query } from "../data/cluster.js";
@@ -26,15 +26,18 @@ export const needsAction = (concern) => concern.severity === "SEVERITY_ACTION_RE
 /**
  * Offers the server's suggested command as a button, so that the page never proposes a remedy of its own.
  * @param {api.Concern} concern
+ * @param {string | undefined} seenIndex
  */
-function remedy(concern) {
-  const { reason, command, changefeed, group, table, node } = concern;
+function remedy(concern, seenIndex) {
+  const { reason, command, changefeed, group, shard, table, node } = concern;
   const suggests = (/** @type {string} */ verb) => command.startsWith(`weir ${verb} `);
   if (suggests("changefeed resume")) return needsRecopy(concern) ? resumeWithRecopy(changefeed) : resume(changefeed);
   if (suggests("changefeed verify"))
     return toolbar(verify(changefeed, false, table), reason === "REPLICA_DIFFERS" && verify(changefeed, true, table));
   if (suggests("table copy")) return table && recopy(changefeed, table);
-  if (suggests("group resume")) return resumeGroup(group);
+  if (command === `weir group resume ${group}`) return resumeGroup(group, seenIndex);
+  if (command === `weir group resume ${group} --failed`) return resumeFailedShards(group, seenIndex);
+  if (suggests("group resume")) return shard && resumeShard(group, shard, seenIndex);
   return (suggests("node clear") || suggests("group drain --cancel")) && node && clearDrain({ name: node });
 }
 
@@ -53,8 +56,11 @@ function related({ reason, changefeed, group, shard, barrier, operator, node, se
   ];
 }
 
-/** @param {api.Concern} concern */
-function card(concern) {
+/**
+ * @param {api.Concern} concern
+ * @param {string | undefined} seenIndex
+ */
+function card(concern, seenIndex) {
   const { subject, reason, sinceUnixMs, nextStep, statement, command } = concern;
   // During an upgrade, the leader may be of a release that sends only a subject and a detail.
   const [summary, cause] = concern.summary ? [concern.summary, concern.cause] : [subject, concern.detail].map(capitalize);
@@ -76,17 +82,24 @@ function card(concern) {
     h("p", { "data-part": "next-step" }, nextStep),
     statement && copyable(statement, "statement"),
     command && copyable(command),
-    !leaderless() && remedy(concern),
+    !leaderless() && remedy(concern, seenIndex),
   );
   return h("li", { key: `${subject} ${reason}`, class: `edge-${tone}`, "data-concern": reason }, problem, nextStep && step);
 }
 
-/** @param {api.Concern[]} concerns */
-export function concernCards(concerns = [], total = 0) {
+/**
+ * @param {api.Concern[] | undefined} concerns
+ * @param {api.ResponseHeader} [header] That of the response which holds them.
+ */
+export function concernCards(concerns = [], header = undefined, total = 0) {
+  // The cluster's list is sorted by urgency, but a group's own is sorted by the likely cause.
+  const cards = concerns
+    .toSorted((a, b) => Number(needsAction(b)) - Number(needsAction(a)))
+    .map((concern) => card(concern, header?.index));
   const rest = total > concerns.length && note(`${count(total - concerns.length)} more are not shown.`);
   return (
     concerns.length > 0 &&
-    h("section", { key: "concerns", class: "concerns", "aria-label": "Needs attention" }, h("ul", {}, concerns.map(card)), rest)
+    h("section", { key: "concerns", class: "concerns", "aria-label": "Needs attention" }, h("ul", {}, cards), rest)
   );
 }
 
@@ -94,4 +107,7 @@ export function concernCards(concerns = [], total = 0) {
  * Shows the concerns about one object, if there are any.
  * @param {(concern: api.Concern) => boolean} about
  */
-export const concernsAbout = (about) => concernCards(concernList().data?.concerns.filter(about));
+export function concernsAbout(about) {
+  const { concerns, header } = concernList().data ?? {};
+  return concernCards(concerns?.filter(about), header);
+}

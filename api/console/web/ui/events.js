@@ -9,9 +9,11 @@ import { capitalize, count } from "../lib/format.js";
 import { href } from "../lib/route.js";
 import { dayOf, timeOfDay } from "../lib/time.js";
 import { icon } from "./icons.js";
-import { link, titledNodeLink } from "./links.js";
+import { commas, link, shardLink, titledNodeLink } from "./links.js";
 import { around } from "./range.js";
 import { loaded, note, section, toned } from "./widgets.js";
+
+const BRIEF_SHARDS = 8;
 
 /** @param {api.HistoryEvent} event */
 function toneOf({ kind, severity }) {
@@ -40,6 +42,16 @@ function details({ unixMs, nextStep, reason, changefeed, group, node }) {
  * @param {api.HistoryEvent} event
  * @param {boolean} detailed
  */
+function affectedShards({ group, shards }, detailed) {
+  const shown = detailed ? shards : shards.slice(0, BRIEF_SHARDS);
+  const links = commas(shown.map((name) => shardLink(group, name)));
+  return shards.length > 0 && h("p", { class: "muted" }, "Shards: ", links, shown.length < shards.length && " and others");
+}
+
+/**
+ * @param {api.HistoryEvent} event
+ * @param {boolean} detailed
+ */
 function row(event, detailed) {
   const { unixMs, kind, summary, cause, by } = event;
   const remarks = toned(
@@ -56,6 +68,7 @@ function row(event, detailed) {
       "div",
       {},
       h("p", {}, summary, remarks),
+      affectedShards(event, detailed),
       cause && h("p", detailed ? { class: "muted" } : { class: "muted clamped", title: cause }, capitalize(cause)),
       detailed && details(event),
     ),

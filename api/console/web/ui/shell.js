@@ -14,7 +14,7 @@ import { button } from "./widgets.js";
 const TABS = [
   { label: "Overview", symbol: "pulse", pages: [""] },
   { label: "Groups", symbol: "grid", pages: ["groups", "group", "shard"] },
-  { label: "Changefeeds", symbol: "flow", pages: ["changefeeds", "changefeed", "create", "barrier"] },
+  { label: "Replication", symbol: "flow", pages: ["changefeeds", "changefeed", "create", "barrier"] },
   { label: "Events", symbol: "clock", pages: ["events", "log", "entry"] },
   { label: "Ownership", symbol: "spans", pages: ["map", "dispatcher", "operator"] },
   { label: "Cluster", symbol: "servers", pages: ["cluster", "node"] },

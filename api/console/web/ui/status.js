@@ -62,6 +62,12 @@ export function groupState({ status, health, concerns }) {
 /** @param {api.Group} group */
 export const runningShards = ({ running, shards }) => (leaderless() ? "–" : `${count(running)} of ${count(shards)}`);
 
+/**
+ * @param {api.GroupLag} lag
+ * @returns {Tone}
+ */
+export const lagTone = ({ lagMs, limitMs }) => (nonzero(limitMs) && Number(lagMs) > Number(limitMs) ? "critical" : "");
+
 /** @param {{ source: string }} changefeed Only a PostgreSQL source has a slot, and can be copied or verified. */
 export const readsPostgres = ({ source }) => /^postgres(ql)?:/.test(source);
 
@@ -99,7 +105,10 @@ export function operatorTitle({ id, kind, dispatcher, sources, from, to, shard, 
   const single = shard
     ? ["shard ", shardLink(changefeed, table, `${changefeed}/${table}`)]
     : ["dispatcher ", dispatcherLink(dispatcher), table && [" (", h("bdi", {}, table), ")"]];
-  const subject = sources.length > 0 ? ["dispatchers ", commas(sources.map((s) => dispatcherLink(s)))] : single;
+  const merged = shard
+    ? [single, ` and ${count(sources.length - 1)} more`]
+    : ["dispatchers ", commas(sources.map((s) => dispatcherLink(s)))];
+  const subject = sources.length > 0 ? merged : single;
   const origin = from && [kind === "OPERATOR_KIND_MOVE" ? " from " : " on ", nodeLink(from)];
   return [operatorLink(id, capitalize(word(kind))), " of ", subject, origin, to && [" to ", nodeLink(to)]];
 }
