@@ -67,9 +67,7 @@ func (s *Server) renderGroup(view *fsm.View, group fsm.Changefeed) *weirv1.Group
 	if out.GetWatermark() > 0 {
 		out.WatermarkHolder = s.watermarkHolder(view, group)
 	}
-	if h.Lag != nil {
-		out.Lag = &weirv1.GroupLag{LagMs: h.Lag.LagMS, Shard: h.Lag.Shard, LimitMs: h.Lag.LimitMS}
-	}
+	render.AddWorstShards(out, &h)
 	return out
 }
 
@@ -148,5 +146,6 @@ func countedGroup(view *fsm.View, group fsm.Changefeed, h *grouphealth.Health) *
 	out := render.Group(group)
 	out.ResizeLeft = view.ShardsToReplace(&group)
 	out.Shards, out.Running, out.Parked, out.Workers = uint32(h.Shards), uint32(h.Running), uint32(h.Parked), uint32(h.Workers)
+	out.ParkedOnRequest = uint32(h.ParkedOnRequest)
 	return out
 }

@@ -96,7 +96,7 @@ func TestGroupHealth(t *testing.T) {
 			f.fail(f.a, true)
 			require.EqualValues(f.t, 1, f.requireHealth("degraded SHARD_PARKED!").GetParked())
 			f.apply(&fsm.PauseGroup{Name: "g"})
-			f.requireHealth("paused GROUP_PAUSED")
+			f.requireHealth("paused GROUP_PAUSED SHARD_PARKED")
 		},
 	} {
 		bubble(t, name, func(t *testing.T) {

@@ -185,6 +185,15 @@ groups:
           summary: "Group {{ $labels.group }} needs action, because of {{ $labels.reason }}."
           runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weirgroupneedsaction
 
+      - alert: WeirShardFailing
+        # A shard's reason changes between its retries, and its series pauses while it moves.
+        expr: max by (job, group, shard) (max_over_time(weir_group_shard_problem[1m]))
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: "Shard {{ $labels.shard }} of group {{ $labels.group }} fails or is stalled."
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weirshardfailing
+
       - alert: WeirGroupLagging
         expr: max by (job, group) (weir_group_lag_seconds > weir_group_lag_limit_seconds)
         for: 1m

@@ -33,6 +33,10 @@ tests:
       - {series: 'weir_changefeed_health{job="weir", changefeed="b", health="retrying"}', values: 0x9 1x29 0x80}
       - {series: 'weir_group_concern{job="weir", group="g", reason="NO_WORKER"}', values: _x10 1x29 stale}
       - {series: 'weir_group_concern{job="weir", group="h", reason="NODE_SUSPECT"}', values: _x10 0x29 stale}
+      # One tenant's reason alternates, and a second tenant breaks later.
+      - {series: 'weir_group_shard_problem{job="weir", group="k", shard="acme", reason="SHARD_FAILING"}', values: _x10 1x26 stale}
+      - {series: 'weir_group_shard_problem{job="weir", group="k", shard="acme", reason="SHARD_RESTARTING"}', values: _x37 1x2 stale}
+      - {series: 'weir_group_shard_problem{job="weir", group="k", shard="globex", reason="SHARD_STALLED"}', values: _x30 1x9 stale}
       - {series: 'weir_group_lag_seconds{job="weir", group="j"}', values: 60x10 61x28 0x80}
       - {series: 'weir_group_lag_limit_seconds{job="weir", group="j"}', values: 60x120}
       - {series: 'weir_group_concern{job="weir", group="i", reason="GROUP_PAUSED"}', values: 0x120}
@@ -89,6 +93,8 @@ tests:
           - {value: 1, labels: '{alertname="WeirChangefeedLagging", changefeed="d"}'}
           - {value: 1, labels: '{alertname="WeirWatermarkStalled", changefeed="d"}'}
           - {value: 1, labels: '{alertname="WeirGroupNeedsAction", group="g", reason="NO_WORKER"}'}
+          - {value: 1, labels: '{alertname="WeirShardFailing", group="k", shard="acme"}'}
+          - {value: 1, labels: '{alertname="WeirShardFailing", group="k", shard="globex"}'}
           - {value: 1, labels: '{alertname="WeirGroupLagging", group="j"}'}
           - {value: 1, labels: '{alertname="WeirGroupDegraded", group="h"}'}
           - {value: 1, labels: '{alertname="WeirSourceNeedsAction", changefeed="e", reason="SLOT_LOST"}'}

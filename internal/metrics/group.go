@@ -45,6 +45,14 @@ func groupMetrics() []family[serverStatus] {
 		groupLagGauge("weir_group_lag_seconds", "Highest lag of a shard, as the application measures it. Absent if no worker reports one.",
 			func(l *grouphealth.Lag) uint64 { return l.LagMS }),
 		groupLagGauge("weir_group_lag_limit_seconds", "Lag beyond which that shard is stalled.", func(l *grouphealth.Lag) uint64 { return l.LimitMS }),
+		groupGauge("weir_group_problem_shards", "Shards that fail, restart, stall, are isolated, or were parked by an error.",
+			func(h *health) int { return h.Troubled }),
+		groupGauge("weir_group_tolerated_problem_shards", "Number of such shards up to which the group requires no action.",
+			func(h *health) int { return h.Tolerated }),
+		labeled(prometheus.GaugeValue, "weir_group_shard_problem", "1 for each of the ten such shards of a group whose problems began last.",
+			[]string{"group", "shard", "reason"}, emitShardProblems),
+		labeled(prometheus.GaugeValue, "weir_group_shard_lag_seconds", "The ten highest lags among a group's shards, unless they are 0.",
+			[]string{"group", "shard"}, emitShardLags),
 		labeled(prometheus.GaugeValue, "weir_group_watermark", "The number that every shard has reached. Absent until each has reported one.",
 			[]string{"group"}, emitGroupWatermarks),
 		groupBarrierMetric(prometheus.CounterValue, "weir_group_barriers_total", "Barriers that the group has opened. Absent until the first.",
@@ -102,6 +110,22 @@ func completedAge(b *grouphealth.Barriers) (float64, bool) {
 		return 0, false
 	}
 	return float64(*b.SinceCompletedMS) / 1000, true
+}
+
+func emitShardProblems(s serverStatus, emit func(float64, ...string)) {
+	for group, h := range s.groups {
+		for _, t := range h.Worst {
+			emit(1, group, t.Shard, t.Reason)
+		}
+	}
+}
+
+func emitShardLags(s serverStatus, emit func(float64, ...string)) {
+	for group, h := range s.groups {
+		for _, l := range h.HighestLags {
+			emit(float64(l.LagMS)/1000, group, l.Shard)
+		}
+	}
 }
 
 func emitGroupWatermarks(s serverStatus, emit func(float64, ...string)) {

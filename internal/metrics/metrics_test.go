@@ -67,8 +67,9 @@ func fullStatus() (dispatcher.Status, serverStatus) {
 		},
 		rejections: map[[2]string]uint64{{"g", "LIMIT_REACHED"}: 3},
 		groups: map[string]grouphealth.Health{"g": {
-			Idle:      map[string]int{"standby": 1},
-			Lag:       &grouphealth.Lag{Shard: "0", LagMS: 1500, LimitMS: 60_000},
+			Idle:  map[string]int{"standby": 1},
+			Lag:   &grouphealth.Lag{Shard: "0", LagMS: 1500, LimitMS: 60_000},
+			Worst: []grouphealth.Trouble{{Shard: "1", Reason: "SHARD_PARKED"}}, HighestLags: []grouphealth.Lag{{Shard: "0", LagMS: 1500}},
 			Watermark: 17, Barriers: &grouphealth.Barriers{Opened: 2, SinceCompletedMS: new(uint64(1500))},
 			State: grouphealth.Degraded, Shards: 4, Parked: 1, Findings: []grouphealth.Finding{{Reason: "SHARD_PARKED", NeedsAction: true}},
 		}},

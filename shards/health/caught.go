@@ -15,7 +15,7 @@ import (
 
 func (e *Evaluator) countCatching(c *census, t fsm.Table, row fsm.Dispatcher, p *session.Progress) {
 	if p.StallReason == session.ReasonErrorsCaught {
-		c.catching.add(t, row, e.before(time.Duration(p.StateAgeMS)*time.Millisecond))
+		c.addTroubled(&c.catching, session.ReasonErrorsCaught, t, row, e.before(time.Duration(p.StateAgeMS)*time.Millisecond))
 		if c.catching.row.ID == row.ID {
 			c.caught = fsm.DisplayText(p.StallDetail)
 		}

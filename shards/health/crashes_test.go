@@ -132,7 +132,7 @@ func TestSlowCrashesAreReportedUntilAPersonParksTheShard(t *testing.T) {
 	s.apply(&fsm.ChangeShards{Group: "g", Park: []string{"0"}})
 	s.report(n, fsm.PlacementReport{What: fsm.ReportStopped})
 	advice := fmt.Sprint(s.health(session.Progress{}).Findings)
-	require.Regexp(t, "Shard 0 was parked.*weir group resume g 0", advice)
+	require.NotContains(t, advice, fsm.ShardParked.String())
 	require.NotContains(t, advice, ReasonWorkersCrashing)
 }
 

@@ -18,6 +18,7 @@ import (
 //  1. The order. problems lists what is wrong, from the census of the shards (shards.go). Shards without an owner come first, then those
 //     that have another problem, and last what only slows the group down.
 //  2. The escalation. Most problems can end by themselves, so each has a patience. It needs action only once it has lasted that long.
+//     The problems of a few shards need none at all, if their group tolerates them (tolerance.go).
 //
 // The first finding must not blame a shard that may be healthy. docs/reference/thresholds.md lists the patience of each reason code.
 
@@ -44,7 +45,7 @@ type problem struct {
 // findings describes a group's problems. A group's name never needs quoting in a command.
 func (e *Evaluator) findings(c *census) (all []Finding) {
 	if e.group.Status == fsm.ChangefeedIsPaused {
-		return []Finding{e.paused()}
+		return e.pausedFindings(c)
 	}
 	for _, p := range e.problems(c) {
 		all = append(all, e.escalate(p.Finding, p.patienceMS))
@@ -107,11 +108,15 @@ func (e *Evaluator) shardProblems(c *census) (found []problem) {
 		{&c.restarting, e.restarting, restartPatienceMS(&c.restarting)},
 		{&c.catching, e.catching, longPatienceMS},
 	} {
-		if condition.shards.count > 0 {
-			f := condition.describe(c)
-			f.Shard = condition.shards.table.Name
-			found = append(found, problem{f, condition.patienceMS})
+		if condition.shards.count == 0 {
+			continue
 		}
+		p := problem{condition.describe(c), condition.patienceMS}
+		p.Shard = condition.shards.table.Name
+		if condition.shards != &c.excess && c.troubled > 0 && e.tolerates(c) {
+			p = e.tolerate(c, p.Finding)
+		}
+		found = append(found, p)
 	}
 	return found
 }
@@ -146,6 +151,16 @@ func (e *Evaluator) escalate(f Finding, afterMS uint64) Finding {
 	isOverdue := afterMS != neverByAge && e.meta.TimeMS-f.SinceMS >= afterMS
 	f.NeedsAction = f.NeedsAction || isOverdue
 	return f
+}
+
+// pausedFindings keeps the shards that an error has parked in sight, because the end of the pause will not start them.
+func (e *Evaluator) pausedFindings(c *census) []Finding {
+	if c.parked.count == 0 {
+		return []Finding{e.paused()}
+	}
+	parked := e.parked(c)
+	parked.NeedsAction, parked.Shard = false, c.parked.table.Name
+	return []Finding{e.paused(), parked}
 }
 
 func (e *Evaluator) paused() Finding {
@@ -190,21 +205,17 @@ func (e *Evaluator) excess(c *census) Finding {
 
 func (e *Evaluator) parked(c *census) Finding {
 	t := &c.parked
-	if t.table.IsParkedOnRequest() {
-		why := strings.TrimSpace("shard " + t.table.Name + " was parked " + t.table.Parked.Detail)
-		return Finding{
-			Reason: fsm.ShardParked.String(), NeedsAction: true, SinceMS: t.sinceMS, Summary: e.summarize(t.count, c, "parked"),
-			Cause: advice.Sentence(why), Detail: why, NextStep: "Resume the shard when it should run again.", Command: e.shardCommand("resume", t),
-		}
-	}
-	next := "Correct that error in the worker, then resume the group."
+	next, command := "Correct that error in the worker, then resume the shard.", e.shardCommand("resume", t)
 	if reason := t.table.Parked.Reason; reason == "SHARD_TABLE_REPLACED" || reason == "SHARD_CURSOR_LOST" {
-		next = "If the database is being restored, wait until all of its tables are back. Then resume the group."
+		next = "If the database is being restored, wait until all of its tables are back. Then resume the shards."
+	}
+	if t.count > 1 {
+		command = "weir group resume " + e.group.Name + " --failed"
 	}
 	return Finding{
 		Reason: fsm.ShardParked.String(), NeedsAction: true, SinceMS: t.sinceMS, Detail: e.describeFailure("parked", t, c.shards),
 		Summary: e.summarize(t.count, c, "parked by a fatal error"), Cause: e.failureCause(t),
-		NextStep: next, Command: "weir group resume " + e.group.Name,
+		NextStep: next, Command: command,
 	}
 }
 

@@ -55,12 +55,19 @@ type Health struct {
 	Shards, Running, Workers int
 	// A shard that is not working counts as the first of these that applies, unless it is in a brief handover.
 	Parked, Failing, Unowned, Stalled int
+	// ParkedOnRequest counts the parked shards that a user has parked. They cause no finding.
+	ParkedOnRequest int
+	// Troubled counts the shards that have a problem of their own, of which up to Tolerated require no action. Worst has the newest.
+	Troubled, Tolerated int
+	Worst               []Trouble
 	// Idle counts the workers that have no shard, by the reason for that.
 	Idle map[string]int
 	// Findings has at most one element for each reason code, however many shards are affected.
 	Findings []Finding
 	// Lag is the highest that a worker reports, or nil.
 	Lag *Lag
+	// HighestLags has those of single shards, unless they are zero. Unlike Lag, it does not wait for shards that have none.
+	HighestLags []Lag
 	// WatchedBy and Unwatched are as in weir.v1.Group.
 	WatchedBy []string
 	Unwatched string
@@ -132,11 +139,14 @@ func (e *Evaluator) Evaluate() Health {
 	c := e.count()
 	h := Health{
 		Shards: c.shards, Running: c.working, Workers: e.countWorkers((*worker).heard),
-		Parked: c.parked.count, Failing: c.failing.count + c.quarantined, Unowned: c.unowned.count + c.excess.count, Stalled: c.stalled.count + c.saving,
-		Idle: e.idleWorkers(), Watermark: e.group.Watermark.TS, Barriers: e.barriers(),
+		Failing: c.failing.count + c.quarantined, Unowned: c.unowned.count + c.excess.count, Stalled: c.stalled.count + c.saving,
+		Parked: c.parked.count + c.parkedOnRequest, ParkedOnRequest: c.parkedOnRequest,
+		Troubled: c.troubled, Tolerated: e.tolerated(&c), Worst: c.worst,
+		HighestLags: slices.DeleteFunc(slices.Clone(c.lags), func(l Lag) bool { return l.LagMS == 0 }),
+		Idle:        e.idleWorkers(), Watermark: e.group.Watermark.TS, Barriers: e.barriers(),
 	}
 	h.WatchedBy, h.Unwatched = e.watchers()
-	lag, awaitsLag := c.groupLag(h.WatchedBy)
+	lag, awaitsLag := e.groupLag(&c, h.WatchedBy)
 	h.Lag = lag
 	h.Findings = e.withRejections(slices.Concat(e.unsavedState(), e.findings(&c), e.Stragglers(), e.ineligibleWorkers()))
 	switch {
@@ -144,11 +154,11 @@ func (e *Evaluator) Evaluate() Health {
 		h.State = Removing
 	case e.group.Status != fsm.ChangefeedRunning:
 		h.State = Paused
-	case len(h.Findings) == 0 && (c.awaited > 0 || awaitsLag || h.Shards > 0 && h.Workers == 0):
+	case len(h.Findings) == 0 && (c.awaited > 0 || awaitsLag || h.Shards > h.ParkedOnRequest && h.Workers == 0):
 		h.State = Unknown
 	case len(h.Findings) == 0:
 		h.State = OK
-	case c.working+c.perhapsWorking == 0 && h.Parked+h.Failing+h.Unowned+h.Stalled > 0:
+	case c.working+c.perhapsWorking == 0 && c.parked.count+h.Failing+h.Unowned+h.Stalled > 0:
 		h.State = Stalled
 	default:
 		h.State = Degraded

@@ -27,6 +27,7 @@ type census struct {
 	shards, working int
 	awaited         int // on workers that a new leader has not heard yet
 	perhapsWorking  int // those of them that had started
+	parkedOnRequest int // these are in no tally
 	// These shards are not working. The excess ones wait for a worker with room.
 	parked, failing, unowned, excess, stalled tally
 	quarantined                               int              // the isolated shards that are not working
@@ -42,8 +43,13 @@ type census struct {
 	catching                 tally
 	caught                   string // the oldest warning
 
-	lag        *Lag // the highest
-	unmeasured int
+	// troubled counts the shards that have a problem of their own, and worst has the newest of those.
+	troubled     int
+	lastTroubled fsm.DispatcherID
+	worst        []Trouble
+
+	lags                                          []Lag // the highest
+	unmeasured, unmeasuredTroubled, unmeasuredNew int
 }
 
 func (c *census) isMost(t *tally) bool { return t.count > max(c.shards/2, 1) }
@@ -106,17 +112,18 @@ func (e *Evaluator) count() (c census) {
 	for t, row := range e.View.Shards(e.group.ID) {
 		c.shards++
 		report := e.reportOf(row)
-		e.noteLag(&c, t, row, &report)
 		working := e.works(row, &report)
 		if working {
 			c.working++
-			e.countCatching(&c, t, row, &report)
 		}
 		crashes := e.crashes.Of(row, e.heard(row.Incarnation))
 		e.countStrikes(&c, t, row, &crashes)
 		switch {
+		case t.IsParkedOnRequest():
+			c.parkedOnRequest++
+			continue
 		case t.IsParked():
-			c.parked.add(t, row, row.PhaseMS)
+			c.addTroubled(&c.parked, fsm.ShardParked.String(), t, row, row.PhaseMS)
 		case e.group.Status != fsm.ChangefeedRunning:
 		case e.awaited(row.Incarnation):
 			c.awaited++
@@ -125,6 +132,7 @@ func (e *Evaluator) count() (c census) {
 			}
 		case crashes.Isolated():
 			c.isolated.addByCrashes(t, row, crashes.Strikes)
+			c.noteTrouble(ReasonShardIsolated, t, row, crashes.IsolatedAtMS())
 			if !working {
 				c.quarantined++
 			}
@@ -133,6 +141,10 @@ func (e *Evaluator) count() (c census) {
 		default:
 			e.countIdle(&c, t, row, full)
 		}
+		if working {
+			e.countCatching(&c, t, row, &report)
+		}
+		e.noteLag(&c, t, row, &report)
 	}
 	if c.lastStrikeMS <= c.setAsideMS { // a person is testing that shard, and only a further crash would point to another
 		c.struck, c.mostStruck = tally{}, mostStruck{}
@@ -170,7 +182,7 @@ func (e *Evaluator) countRestarted(c *census, t fsm.Table, row fsm.Dispatcher) {
 	switch {
 	case row.Phase == fsm.Stopping:
 	case row.Failures > 1 && isFailing(e.View, row):
-		c.restarting.add(t, row, failingSince(e.View, row))
+		e.addFailing(c, &c.restarting, ReasonShardRestarting, t, row)
 	case row.Failures > 1 || e.meta.TimeMS-row.FailedMS >= timeoutMS:
 	case row.Failures == 1 || e.mayFailAgain(row):
 		c.failedOnce.add(t, row, row.FailedMS)
@@ -198,12 +210,12 @@ func (e *Evaluator) countIdle(c *census, t fsm.Table, row fsm.Dispatcher, full b
 	case progress.StallReason == ReasonShardSaving, progress.StallReason == ReasonBarrierActionFailed:
 		c.saving++
 	case progress.Stalled():
-		c.stalled.add(t, row, e.before(time.Duration(progress.StateAgeMS)*time.Millisecond))
+		c.addTroubled(&c.stalled, ReasonShardStalled, t, row, e.before(time.Duration(progress.StateAgeMS)*time.Millisecond))
 		if c.stalled.row.ID == row.ID {
 			c.stall = progress
 		}
 	case row.Phase != fsm.Stopping && isFailing(e.View, row):
-		c.failing.add(t, row, failingSince(e.View, row))
+		e.addFailing(c, &c.failing, ReasonShardFailing, t, row)
 	case row.Phase == fsm.Absent && full:
 		c.excess.add(t, row, row.PhaseMS)
 	default:
@@ -248,13 +260,6 @@ func failures(view *fsm.View, row fsm.Dispatcher) (records []fsm.PlacementRecord
 		}
 	}
 	return records[max(0, len(records)-max(int(row.Failures), 1)):]
-}
-
-func failingSince(view *fsm.View, row fsm.Dispatcher) uint64 {
-	if records := failures(view, row); len(records) > 0 {
-		return records[0].EndedMS
-	}
-	return row.FailedMS
 }
 
 func planned(r *fsm.PlacementRecord) bool {

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/weir-project/weir/dispatcher/session"
@@ -25,27 +26,45 @@ type Lag struct {
 	LagMS, LimitMS uint64
 }
 
-// noteLag keeps the highest lag. That of a silent worker is left out, because it has stopped growing while the real one has not.
+// firstLagMS is how long a new shard may take to be placed, and then to be measured, before its group waits for its lag.
+const firstLagMS = 15_000
+
+// noteLag keeps the highest lags. That of a silent worker is left out, because it has stopped growing while the real one has not.
 func (e *Evaluator) noteLag(c *census, t fsm.Table, row fsm.Dispatcher, p *session.Progress) {
-	w := e.workerOf[row.Incarnation]
-	if !p.HasShardLag || !w.heard() {
+	switch w := e.workerOf[row.Incarnation]; {
+	case p.HasShardLag && w.heard():
+		c.lags = keepFirst(c.lags, Lag{Shard: t.Name, LagMS: p.ShardLagMS, LimitMS: w.Watchers.LagLimitMS}, higherLag)
+	case c.lastTroubled == row.ID:
+		c.unmeasuredTroubled++
+	case e.isNew(row):
+		c.unmeasuredNew++
+	default:
 		c.unmeasured++
-		return
 	}
-	if c.lag != nil && p.ShardLagMS <= c.lag.LagMS {
-		return
-	}
-	c.lag = &Lag{Shard: t.Name, LagMS: p.ShardLagMS, LimitMS: w.Watchers.LagLimitMS}
+}
+
+func higherLag(a, b Lag) int {
+	return cmp.Or(cmp.Compare(b.LagMS, a.LagMS), cmp.Compare(a.Shard, b.Shard))
+}
+
+// isNew reports whether a named shard has just been added. It has had no lag that could have gone out of sight, unlike one that moves.
+func (e *Evaluator) isNew(row fsm.Dispatcher) bool {
+	return e.group.Group.Kind == fsm.GroupNamed && e.meta.TimeMS-row.PhaseMS < firstLagMS && lastRun(e.View, row).Dispatcher == 0
 }
 
 // groupLag returns the highest lag, and whether some shard's lag is awaited, as after a move. That shard may be the one that lags, so
-// the highest of the others is then given only if it is beyond its limit already.
-func (c *census) groupLag(watchedBy []string) (lag *Lag, awaited bool) {
-	awaited = c.unmeasured > 0 && slices.Contains(watchedBy, byLag)
-	if awaited && c.lag != nil && c.lag.LagMS <= c.lag.LimitMS {
+// the highest of the others is then given only if it is beyond its limit already. New shards and tolerated failures are not awaited,
+// because a group of tenants nearly always has one, and would never report a lag.
+func (e *Evaluator) groupLag(c *census, watchedBy []string) (lag *Lag, awaited bool) {
+	if len(c.lags) > 0 {
+		lag = &c.lags[0]
+	}
+	missing := c.unmeasured > 0 || (c.unmeasuredTroubled > 0 && !e.tolerates(c)) || (c.unmeasuredNew > 0 && lag == nil)
+	awaited = missing && slices.Contains(watchedBy, byLag)
+	if awaited && lag != nil && lag.LagMS <= lag.LimitMS {
 		return nil, true
 	}
-	return c.lag, awaited
+	return lag, awaited
 }
 
 // owners returns the heard workers that have shards. Standbys have had no occasion to use a database, so they count only while no

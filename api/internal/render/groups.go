@@ -32,6 +32,24 @@ func Group(g fsm.Changefeed) *weirv1.Group {
 	return out
 }
 
+// AddWorstShards adds the shards that fail or lag to a group.
+func AddWorstShards(out *weirv1.Group, h *grouphealth.Health) {
+	out.Failing, out.ToleratedFailing = uint32(h.Troubled), uint32(h.Tolerated)
+	for _, t := range h.Worst {
+		out.FailingShards = append(out.FailingShards, &weirv1.FailingShard{Shard: t.Shard, Reason: t.Reason})
+	}
+	for _, l := range h.HighestLags {
+		out.HighestLags = append(out.HighestLags, groupLag(l))
+	}
+	if h.Lag != nil {
+		out.Lag = groupLag(*h.Lag)
+	}
+}
+
+func groupLag(l grouphealth.Lag) *weirv1.GroupLag {
+	return &weirv1.GroupLag{LagMs: l.LagMS, Shard: l.Shard, LimitMs: l.LimitMS}
+}
+
 func countOf(view *fsm.View, shard *fsm.Table) uint32 {
 	group, _ := view.ChangefeedByID(shard.Changefeed)
 	return group.KeysOf(shard).Count
