@@ -27,11 +27,12 @@ func (w *simWorld) nodeName(i int) string {
 	return name
 }
 
-// requestForGroup sends a request of the group's user. After the faults, that user only resumes the group.
+// requestForGroup sends a request of the group's user. After the faults, that user only resumes the group and its shards.
 func (w *simWorld) requestForGroup() {
 	w.after(w.upTo(simFaultPhase/3), w.requestForGroup)
 	switch {
 	case w.faults.over || w.oneIn(2):
+		w.request(&fsm.ResumeGroup{Name: w.group(), Failed: true})
 		w.request(&fsm.ResumeGroup{Name: w.group()})
 	case w.oneIn(4):
 		w.request(&fsm.PauseGroup{Name: w.group()})

@@ -165,7 +165,7 @@ func TestFatalErrorParksTheShardUntilItIsResumed(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		require.True(t, status(t, c, "0").GetParked())
 		require.Equal(t, "load: corrupt", status(t, c, "0").GetDetail())
-		_, err := weirv1.NewGroupsClient(c.Client()).ResumeGroup(t.Context(), &weirv1.ResumeGroupRequest{Name: "g"})
+		_, err := weirv1.NewGroupsClient(c.Client()).ResumeGroup(t.Context(), &weirv1.ResumeGroupRequest{Name: "g", Failed: true})
 		require.NoError(t, err)
 		require.NotNil(t, c.Owner("g", "0"))
 	})

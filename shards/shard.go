@@ -111,7 +111,7 @@ func (s *Shard) AddLoad(n int) {
 func (s *Shard) Progress() { s.state().ReportProgress() }
 
 // Fatal marks an error that neither a retry nor another worker can fix. If a handler returns it, the shard is parked until
-// `weir group resume`. Fatal(nil) is nil.
+// `weir group resume GROUP SHARD`. Fatal(nil) is nil.
 func Fatal(err error) error {
 	if err == nil {
 		return nil

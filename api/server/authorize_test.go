@@ -83,7 +83,7 @@ func mayCall(role string, m protoreflect.MethodDescriptor, ownName bool) bool {
 		return true
 	case role == "worker":
 		ofGroup := []protoreflect.Name{
-			"CreateGroup", "GetGroup", "ListShards", "GetOwner", "WatchOwners",
+			"CreateGroup", "SetShards", "GetGroup", "ListShards", "GetOwner", "WatchOwners",
 			"RequestBarrier", "GetGroupBarrier", "ListGroupBarriers", "CancelBarrier", "GetWatermark",
 		}
 		return ownName && (service == "NodeSession" || slices.Contains(ofGroup, name))

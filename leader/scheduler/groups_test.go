@@ -73,7 +73,7 @@ func TestAParkedShardWaitsAndALapsedOneDoesNot(t *testing.T) {
 	w.scheduleFor(5_000)
 	why, _ := scheduler.Explain(scheduler.Input{View: w.s.View(), Limits: scheduler.DefaultLimits()}, 1)
 	require.Equal(t, "parked", why.Code)
-	w.must(&fsm.ResumeGroup{Name: "g"})
+	w.must(&fsm.ResumeGroup{Name: "g", Shards: []string{"0"}})
 	require.Equal(t, []string{"1->g/a"}, shown(w.place(scheduler.Input{})))
 }
 

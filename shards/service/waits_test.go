@@ -130,7 +130,7 @@ func TestARequestFailsAtOnceIfNoOwnerIsComing(t *testing.T) {
 			time.Sleep(time.Until(repaired))
 			require.Regexp(t, "^503 .*"+reason, w.text(a, "key=k", nil))
 			require.Zero(t, time.Since(repaired))
-			_, _ = groups.ResumeGroup(t.Context(), &weirv1.ResumeGroupRequest{Name: "g"})
+			_, _ = groups.ResumeGroup(t.Context(), &weirv1.ResumeGroupRequest{Name: "g", Failed: failure != nil})
 			if reason == "SHARD_FAILING" {
 				w.Owner("g", "0")
 			}

@@ -43,7 +43,7 @@ func (r *rig) resumeParked(s *shards.Shard, next func() *shards.Shard) *shards.S
 		}
 		return false
 	}, time.Minute, 10*time.Millisecond)
-	_, err := weirv1.NewGroupsClient(r.Client()).ResumeGroup(r.t.Context(), &weirv1.ResumeGroupRequest{Name: "g"})
+	_, err := weirv1.NewGroupsClient(r.Client()).ResumeGroup(r.t.Context(), &weirv1.ResumeGroupRequest{Name: "g", Failed: true})
 	require.NoError(r.t, err)
 	return next()
 }

@@ -119,6 +119,7 @@ var rows = []row{
 	{"Groups/CreateGroup", `"name": "g", "shards": ["é<&>"]`, `"name": "feed"`, "CHANGEFEED_EXISTS"},
 	{"Groups/ChangeShards", `"group": "g", "add": ["b"]`, `"group": "g", "remove": ["x"]`, "UNKNOWN_SHARD"},
 	{"Groups/UpdateGroup", `"name": "g", "placement": {"spread_by": "zone"}`, `"name": "g", "update_fields": ["x"]`, "MALFORMED"},
+	{"Groups/SetShards", `"group": "g", "shards": ["b"]`, `"group": "feed"`, "UNKNOWN_GROUP"},
 	{"Groups/PauseGroup", `"name": "g"`, `"name": "feed"`, "UNKNOWN_GROUP"},
 	{"Groups/GetGroup", `"name": "g"`, `"name": "feed"`, "UNKNOWN_GROUP"},
 	{"Groups/Reshard", `"dispatchers": [$SHARD, $OTHER], "count": 1`, `"dispatchers": [1], "count": 2`, "MALFORMED"},
@@ -132,7 +133,7 @@ var rows = []row{
 	{"Groups/ListShards", `"group": "g"`, `"group": "x"`, "UNKNOWN_GROUP"},
 	{"Groups/GetOwner", `"group": "g", "key": "b"`, `"group": "g"`, "MALFORMED"},
 	{"Groups/WatchOwners", `"group": "g"`, `"group": "x"`, "UNKNOWN_GROUP"},
-	{"Groups/ResumeGroup", `"name": "g"`, `"name": "g", "shards": ["b"]`, "GROUP_PAUSED"},
+	{"Groups/ResumeGroup", `"name": "g"`, `"name": "g", "shards": ["x"]`, "UNKNOWN_SHARD"},
 	{"Groups/RemoveGroup", `"name": "g"`, `"name": "x"`, "UNKNOWN_GROUP"},
 
 	{"Revocations/Revoke", `"name": "gone", "why": "test"`, `"name": "s1"`, "REVOCATION_UNSAFE"},

@@ -84,7 +84,7 @@ func (c *Cursor) originValues(origin string) values {
 func (c *Cursor) lost() error {
 	const remedy = "INSERT INTO weir_shard_cursor VALUES (${group}, ${cursor}, ${count}, ${shards}, 0, 0)"
 	return fmt.Errorf("%w: the shard has used the cursor %q, which the database no longer has; restore the table weir_shard_cursor, "+
-		"or wait for a restore that is under way, and then run `weir group resume %s`. To handle all events again on purpose, "+
+		"or wait for a restore that is under way, and then run `weir group resume %s --failed`. To handle all events again on purpose, "+
 		"rename the cursor before that, or apply the output of `weir sql ddl`, grant access again, and run: %s", ErrCursorLost,
 		c.name, c.owner.Group, c.owner.expand(remedy, c.originValues(anyOrigin)))
 }

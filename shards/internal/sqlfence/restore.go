@@ -83,7 +83,7 @@ func (s store) checkEarlierClaim(ctx context.Context) (err error) {
 }
 
 func (o *Owner) tableReplaced(table string) error {
-	return fmt.Errorf("%w: the table %s has been dropped or replaced, as in a restore; once the database is complete again, run `weir group resume %s`",
+	return fmt.Errorf("%w: the table %s has been dropped or replaced, as in a restore; once the database is complete again, run `weir group resume %s --failed`",
 		ErrTableReplaced, table, o.Group)
 }
 

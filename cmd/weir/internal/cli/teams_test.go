@@ -39,7 +39,7 @@ var teamRules = map[string]string{
 	"denies foreign objects": `CreateGroup GetGroup UpdateGroup ChangeShards ResizeGroup Reshard PauseGroup ResumeGroup RemoveGroup ListShards GetOwner
 		WatchOwners GetNode FenceNode StartDrain ClearDrain ConfigureNode RemoveNode PinDispatcher AdmitOperator CancelOperator GetOperator
 		WaitOperator ExplainOperator GetDispatcher GetHistory ExplainDispatcher DryRun ListSeries
-		RequestBarrier GetGroupBarrier ListGroupBarriers CancelBarrier GetWatermark`,
+		RequestBarrier GetGroupBarrier ListGroupBarriers CancelBarrier GetWatermark SetShards`,
 	"lists its own": `ListGroups ListNodes ListOperators ListDispatchers ListOwnership ListConcerns ListEvents ListEntries Watch GetStatus`,
 	"names nothing": `ListChangefeeds ListBarriers ListTroubledSpans GetServerStatus ListMembers GetPolicy ExplainRequest`,
 	"is denied": `CreateBackup GetBarrier DecideBarrier ExplainBarrier CreateChangefeed GetChangefeed PauseChangefeed UpdateChangefeed ResumeChangefeed

@@ -33,6 +33,13 @@ type Group struct {
 	Lag                *GroupLag         `json:"lag,omitempty"`
 	WatchedBy          []string          `json:"watched_by,omitempty"`
 	Unwatched          string            `json:"unwatched,omitempty"`
+	// These are as in weir.v1.Group.
+	MaxFailingShards *uint32        `json:"max_failing_shards,omitempty"`
+	ParkedOnRequest  uint32         `json:"parked_on_request,omitempty"`
+	Failing          uint32         `json:"failing,omitempty"`
+	ToleratedFailing uint32         `json:"tolerated_failing,omitempty"`
+	FailingShards    []FailingShard `json:"failing_shards,omitempty"`
+	HighestLags      []GroupLag     `json:"highest_lags,omitempty"`
 	// Barrier is the open one. Watermark is a string in JSON, because it can exceed 2^53.
 	Barrier         *GroupBarrier    `json:"barrier,omitempty"`
 	Watermark       int64            `json:"watermark,omitempty,string"`
@@ -41,7 +48,33 @@ type Group struct {
 	Nodes []Node `json:"nodes,omitempty"`
 }
 
-// GroupLag is the highest lag among a group's shards.
+// FailingShard is a shard that has a problem of its own.
+type FailingShard struct {
+	Shard  string `json:"shard"`
+	Reason string `json:"reason"`
+}
+
+// DescribeFailing names the shards that have a problem of their own, newest first, or returns nothing.
+func (g *Group) DescribeFailing() string {
+	if g.Failing == 0 {
+		return ""
+	}
+	var names []string
+	for _, s := range g.FailingShards {
+		names = append(names, s.Shard)
+	}
+	return fmt.Sprintf("%d (tolerated: %d): %s%s", g.Failing, g.ToleratedFailing, strings.Join(names, ", "), textIf(int(g.Failing) > len(names), ", ..."))
+}
+
+// MaxFailing is the group's setting, or nothing for the default.
+func (g *Group) MaxFailing() string {
+	if g.MaxFailingShards == nil {
+		return ""
+	}
+	return strconv.FormatUint(uint64(*g.MaxFailingShards), 10)
+}
+
+// GroupLag is the lag of one shard.
 type GroupLag struct {
 	LagMS   int64  `json:"lag_ms"`
 	Shard   string `json:"shard"`
@@ -89,6 +122,10 @@ func (g *Group) Resize() string {
 	}
 }
 
+func groupLagRow(lag *weirv1.GroupLag) GroupLag {
+	return GroupLag{LagMS: int64(lag.GetLagMs()), Shard: lag.GetShard(), LimitMS: int64(lag.GetLimitMs())}
+}
+
 // GroupRow converts an API group.
 func GroupRow(g *weirv1.Group) Group {
 	row := Group{
@@ -99,8 +136,18 @@ func GroupRow(g *weirv1.Group) Group {
 		Protected: g.GetProtected(), WatchedBy: g.GetWatchedBy(), Unwatched: g.GetUnwatched(),
 		Barrier: GroupBarrierRow(g.GetBarrier()), Watermark: g.GetWatermark(), WatermarkHolder: WatermarkHolderRow(g.GetWatermarkHolder()),
 	}
+	if g != nil {
+		row.MaxFailingShards = g.MaxFailingShards
+	}
+	row.ParkedOnRequest, row.Failing, row.ToleratedFailing = g.GetParkedOnRequest(), g.GetFailing(), g.GetToleratedFailing()
+	for _, s := range g.GetFailingShards() {
+		row.FailingShards = append(row.FailingShards, FailingShard{Shard: s.GetShard(), Reason: s.GetReason()})
+	}
+	for _, lag := range g.GetHighestLags() {
+		row.HighestLags = append(row.HighestLags, groupLagRow(lag))
+	}
 	if lag := g.GetLag(); lag != nil {
-		row.Lag = &GroupLag{LagMS: int64(lag.GetLagMs()), Shard: lag.GetShard(), LimitMS: int64(lag.GetLimitMs())}
+		row.Lag = new(groupLagRow(lag))
 	}
 	if a := g.GetAutoResize(); a != nil {
 		row.AutoResize = &AutoResize{Min: a.GetMinCount(), Max: a.GetMaxCount(), SplitLoad: a.GetSplitLoad(), MergeLoad: a.GetMergeLoad()}

@@ -2,6 +2,7 @@ package call
 
 import (
 	"cmp"
+	"context"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -25,6 +26,19 @@ func dryRun(req proto.Message) (*weirv1.DryRunRequest, error) {
 		}
 	}
 	return nil, Failed("%T does not support --dry-run", req)
+}
+
+// Check returns the rejection that a request would get now, if any.
+func (x *Call) Check(ctx context.Context, api *client.Client, req proto.Message) error {
+	dry, err := dryRun(req)
+	if err != nil {
+		return err
+	}
+	r, err := api.DryRun(ctx, dry)
+	if err != nil || r.GetVerdict().GetReason() == fsm.Accepted.String() {
+		return err
+	}
+	return verdictError(r.GetVerdict())
 }
 
 // printDryRun prints a dry run's verdict. A rejection has the same exit code as the real request.

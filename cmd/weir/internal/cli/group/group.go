@@ -18,6 +18,7 @@ type Commands struct {
 	call.Connection
 
 	Create  groupCreate  `cmd:"" help:"Create a group with a number of shards, or with named shards."`
+	Apply   groupApply   `cmd:"" help:"Create or update a group's settings and shards from a file."`
 	List    groupList    `cmd:"" help:"List the groups."`
 	Get     groupGet     `cmd:"" help:"Show a group's health and workers."`
 	Shards  groupShards  `cmd:"" help:"List a group's shards with their owners and fencing tokens."`
@@ -33,10 +34,10 @@ type Commands struct {
 	Merge   groupMerge   `cmd:"" help:"Merge a shard with its other half."`
 	Add     groupAdd     `cmd:"" help:"Add named shards. Shards that exist are left as they are."`
 	Drop    groupDrop    `cmd:"" help:"Stop and remove named shards."`
-	Update  groupUpdate  `cmd:"" help:"Change a group's placement rules, its limit of shards per worker, or its protection."`
-	Park    groupPark    `cmd:"" help:"Stop some shards until they are resumed."`
+	Update  groupUpdate  `cmd:"" help:"Change a group's placement rules, its limits, or its protection."`
+	Park    groupPark    `cmd:"" help:"Stop some shards until they are resumed by name. They raise no concern."`
 	Pause   groupPause   `cmd:"" help:"Stop every shard of a group."`
-	Resume  groupResume  `cmd:"" help:"Resume a paused group, or shards that are parked or isolated."`
+	Resume  groupResume  `cmd:"" help:"End a group's pause, or resume shards that are parked or isolated."`
 	Remove  groupRemove  `cmd:"" help:"Remove a group and its shards."`
 
 	Barrier   groupBarrier   `cmd:"" help:"Stop all shards at a clean point for the group's action, and print their values."`
@@ -47,6 +48,7 @@ type Commands struct {
 // SettingFlags holds the settings of a group besides its placement rules.
 type SettingFlags struct {
 	MaxShardsPerWorker *uint32 `placeholder:"N" help:"Give no worker more shards than this, even if some then have no owner. 0, the default, means no limit."`
+	MaxFailingShards   *uint32 `placeholder:"N" help:"Require action only when more shards than this fail. Default: a tenth of named shards, and none of a count."`
 	Protect            *bool   `negatable:"" help:"Reject every removal of the group, until an update with --no-protect."`
 }
 
@@ -56,6 +58,10 @@ func (f *SettingFlags) settings() *weirv1.UpdateGroupRequest {
 	if f.MaxShardsPerWorker != nil {
 		given.MaxShardsPerWorker = *f.MaxShardsPerWorker
 		given.UpdateFields = append(given.UpdateFields, "max_shards_per_worker")
+	}
+	if f.MaxFailingShards != nil {
+		given.MaxFailingShards = f.MaxFailingShards
+		given.UpdateFields = append(given.UpdateFields, "max_failing_shards")
 	}
 	if f.Protect != nil {
 		given.Protected = *f.Protect
@@ -99,7 +105,7 @@ func (c *groupCreate) Run(x *call.Call) error {
 	settings := c.settings()
 	req := &weirv1.CreateGroupRequest{
 		Header: header, Name: c.Name, Count: c.Shards, Placement: rules,
-		MaxShardsPerWorker: settings.GetMaxShardsPerWorker(), Protected: settings.GetProtected(),
+		MaxShardsPerWorker: settings.GetMaxShardsPerWorker(), Protected: settings.GetProtected(), MaxFailingShards: c.MaxFailingShards,
 	}
 	return x.Mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
 		r, err := weirv1.NewGroupsClient(conn).CreateGroup(ctx, req)
@@ -127,7 +133,7 @@ type groupUpdate struct {
 func (c *groupUpdate) Run(x *call.Call) error {
 	req := c.settings()
 	if !c.Given() && len(req.GetUpdateFields()) == 0 {
-		return call.Usage("nothing to update").Next("use --require, --spread-by, --max-shards-per-worker, --protect or --no-protect")
+		return call.Usage("nothing to update").Next("use --require, --spread-by, --max-shards-per-worker, --max-failing-shards, --protect or --no-protect")
 	}
 	rules, fields, err := c.Rules()
 	if err != nil {
@@ -143,6 +149,9 @@ func (c *groupUpdate) Run(x *call.Call) error {
 		r, err := weirv1.NewGroupsClient(conn).UpdateGroup(ctx, req)
 		if err != nil {
 			return err
+		}
+		if !c.Given() && c.MaxShardsPerWorker == nil && c.MaxFailingShards != nil {
+			return x.PrintDone(r.GetHeader(), call.Done{Group: c.Group}, "the settings of group %s are updated", c.Group)
 		}
 		if !c.Given() && c.MaxShardsPerWorker == nil {
 			return x.PrintDone(r.GetHeader(), call.Done{Group: c.Group}, "group %s is %sprotected from removal", c.Group, call.DescribeIf(!*c.Protect, "not "))
@@ -178,29 +187,48 @@ func (c *groupPause) Run(x *call.Call) error {
 type groupResume struct {
 	call.Mutation
 
-	Group string   `arg:"" help:"Name of the group."`
-	Shard []string `arg:"" optional:"" sep:"none" help:"Resume only these shards. Default: the group and all its shards."`
+	Group  string   `arg:"" help:"Name of the group."`
+	Shard  []string `arg:"" optional:"" sep:"none" help:"Resume these shards. Without any, the pause ends, and parked shards stay parked."`
+	Failed bool     `help:"Resume all shards that an error has parked, or that are isolated. Those that a person has parked stay parked."`
 }
 
-// Run resumes a group or some of its shards.
+// Run ends a pause, or resumes shards.
 func (c *groupResume) Run(x *call.Call) error {
+	if c.Failed && len(c.Shard) > 0 {
+		return call.Usage("--failed cannot be combined with names of shards").Next("use one of the two")
+	}
 	header, err := x.Header(c.Mutation)
 	if err != nil {
 		return err
 	}
-	req := &weirv1.ResumeGroupRequest{Header: header, Name: c.Group, Shards: c.Shard}
+	req := &weirv1.ResumeGroupRequest{Header: header, Name: c.Group, Shards: c.Shard, Failed: c.Failed}
 	return x.Mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
 		r, err := weirv1.NewGroupsClient(conn).ResumeGroup(ctx, req)
 		if err != nil {
 			return err
 		}
-		which := "its"
-		if len(c.Shard) > 0 {
-			which = "the given"
+		result := fmt.Sprintf("the failed shards of group %s are resumed", c.Group)
+		switch {
+		case len(c.Shard) > 0:
+			result = fmt.Sprintf("the given shards of group %s are resumed", c.Group)
+		case !c.Failed:
+			result = fmt.Sprintf("group %s is running, and its isolated shards are retried now", c.Group)
 		}
-		return x.PrintDone(r.GetHeader(), call.Done{Group: c.Group, Shards: new(r.GetUnparked())},
-			"group %s is running, and %s parked or isolated shards are retried now (parked: %d)", c.Group, which, r.GetUnparked())
+		if c.Failed || len(c.Shard) > 0 {
+			defer notePause(ctx, x, c.Group)
+		}
+		return x.PrintDone(r.GetHeader(), call.Done{Group: c.Group, Shards: new(r.GetUnparked())}, "%s%s%s", result,
+			call.DescribeIf(r.GetUnparked() > 0, "; no longer parked: %d", r.GetUnparked()),
+			call.DescribeIf(r.GetStillParked() > 0, "; still parked: %d, see: weir group shards %s --not-running", r.GetStillParked(), c.Group))
 	})
+}
+
+// notePause says why resumed shards do not start. It is best effort: the command has succeeded either way.
+func notePause(ctx context.Context, x *call.Call, group string) {
+	r, _ := weirv1.NewGroupsClient(x.API).GetGroup(ctx, &weirv1.GetGroupRequest{Name: group, SettingsOnly: true})
+	if r.GetGroup().GetStatus() == weirv1.GroupStatus_GROUP_STATUS_PAUSED && !x.AsJSON() {
+		x.Note("weir: group %s is still paused; end the pause with: weir group resume %s", group, group)
+	}
 }
 
 type groupRemove struct {

@@ -77,7 +77,8 @@ func noteMissingGroups(x *call.Call, missing []show.Concern) {
 }
 
 type groupGet struct {
-	Group string `arg:"" help:"Name of the group."`
+	Group  string `arg:"" help:"Name of the group."`
+	Export bool   `help:"Print its settings and shards as a file for weir group apply: YAML, or JSON with -o json."`
 }
 
 // Run shows one group.
@@ -86,6 +87,9 @@ func (c *groupGet) Run(x *call.Call) error {
 		group, err := api.Group(ctx, c.Group, x.Read())
 		if err != nil {
 			return err
+		}
+		if c.Export {
+			return export(ctx, x, api, group)
 		}
 		workers, err := api.Workers(ctx, c.Group, x.Read())
 		if err != nil && client.Reason(err) != "PERMISSION_DENIED" { // a worker's certificate can read its group, but no nodes
@@ -112,6 +116,7 @@ func printGroup(x *call.Call, row *show.Group) error {
 		{"lag", row.DescribeLag()},
 		{"watched by", row.Watchers()},
 		{"shards", fmt.Sprintf("%d %s: %d running, %d parked", row.Shards, row.Kind(), row.Running, row.Parked)},
+		{"failing", row.DescribeFailing()},
 		{"resize", row.Resize()},
 		{"barrier", row.Barrier.Describe()},
 		{"watermark", row.DescribeWatermark()},
@@ -119,6 +124,7 @@ func printGroup(x *call.Call, row *show.Group) error {
 		{"requires", show.Labels(row.Require)},
 		{"spread by", row.SpreadBy},
 		{"most per worker", call.UnlessZero(uint64(row.MaxShardsPerWorker))},
+		{"most failing", row.MaxFailing()},
 		{"protected", call.DescribeIf(row.Protected, "from removal")},
 	}...)); err != nil {
 		return err

@@ -37,7 +37,7 @@ def reached_earlier(shard: Shard, table: TableID, cursor: str) -> Position:
 def replaced(link: Link, table: str) -> NotOwner:
     return park(
         link, "SHARD_TABLE_REPLACED", f"the table {table} has been dropped or replaced, as in a restore; once the "
-        f"database is complete again, run `weir group resume {link.shard.group}`",
+        f"database is complete again, run `weir group resume {link.shard.group} --failed`",
     )
 
 

@@ -1,0 +1,89 @@
+package server_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/api/client"
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fsm"
+)
+
+func (f *groupFixture) shardNames() (names []string) {
+	group, _ := f.Log.View().Group("g")
+	for shard := range f.Log.View().Shards(group.ID) {
+		names = append(names, shard.Name)
+	}
+	return names
+}
+
+// setShards returns the added, the dropped and the kept shards.
+func (f *groupFixture) setShards(names []string, options ...client.SetShardsOption) string {
+	r, err := f.client.SetShards(f.t.Context(), "g", names, options...)
+	require.NoError(f.t, err)
+	return fmt.Sprint(r.GetAdded(), r.GetDropped(), r.GetKeptUnlisted())
+}
+
+func TestSetShards(t *testing.T) {
+	for name, test := range map[string]func(*testing.T, *groupFixture){
+		"drops only on request": func(t *testing.T, f *groupFixture) {
+			require.Equal(t, "[] [] [a b]", f.setShards(nil))
+			require.Equal(t, "[c] [] [a]", f.setShards([]string{"b", "c", "c"}))
+			require.Equal(t, "[d] [a c] []", f.setShards([]string{"b", "d"}, client.DropUnlisted()))
+			require.Equal(t, []string{"b", "d"}, f.shardNames())
+			require.Equal(t, "[] [b d] []", f.setShards(nil, client.DropUnlisted()))
+		},
+		"writes nothing for a dry run, or without a difference": func(t *testing.T, f *groupFixture) {
+			before := newest(f.Cluster)
+			require.Equal(t, "[c] [a] []", f.setShards([]string{"b", "c"}, client.DropUnlisted(), client.DryRun()))
+			require.Equal(t, "[] [] []", f.setShards([]string{"b", "a"}, client.DropUnlisted()))
+			require.Equal(t, before, newest(f.Cluster))
+		},
+		"changes nothing if it is rejected": func(t *testing.T, f *groupFixture) {
+			var many []string
+			for i := range fsm.MaxShardsPerCommand - 1 {
+				many = append(many, fmt.Sprint("t", i))
+			}
+			for reason, names := range map[string][]string{"MALFORMED": {"c", " d"}, "LIMIT_REACHED": many} {
+				for _, options := range [][]client.SetShardsOption{{client.DropUnlisted()}, {client.DropUnlisted(), client.DryRun()}} {
+					_, err := f.client.SetShards(t.Context(), "g", names, options...)
+					require.Equal(t, reason, client.Reason(err))
+				}
+			}
+			require.Equal(t, []string{"a", "b"}, f.shardNames())
+		},
+		"keeps a shard that is newer than the list": func(t *testing.T, f *groupFixture) {
+			r, err := f.client.SyncShards(t.Context(), "g", func(context.Context) ([]string, error) {
+				f.setShards([]string{"signed-up"})
+				return []string{"a"}, nil
+			}, client.DropUnlisted())
+			require.NoError(t, err)
+			require.Equal(t, []string{"signed-up"}, r.GetKeptUnlisted())
+			require.Equal(t, []string{"a", "signed-up"}, f.shardNames())
+		},
+		"drops nothing if the list cannot be read": func(t *testing.T, f *groupFixture) {
+			down := errors.New("the database is down")
+			_, err := f.client.SyncShards(t.Context(), "g", func(context.Context) ([]string, error) { return nil, down }, client.DropUnlisted())
+			require.ErrorIs(t, err, down)
+			require.Equal(t, []string{"a", "b"}, f.shardNames())
+		},
+		"is not applied again by a late retry": func(t *testing.T, f *groupFixture) {
+			send := func() *weirv1.SetShardsResponse {
+				req := &weirv1.SetShardsRequest{Header: &weirv1.RequestHeader{RequestId: "r"}, Group: "g", Shards: []string{"a"}, AllowDrop: true}
+				r, err := weirv1.NewGroupsClient(f.client).SetShards(t.Context(), req)
+				require.NoError(t, err)
+				return r
+			}
+			require.Equal(t, []string{"b"}, send().GetDropped())
+			f.setShards([]string{"c"})
+			require.True(t, send().GetHeader().GetReplayed())
+			require.Equal(t, []string{"a", "c"}, f.shardNames())
+		},
+	} {
+		bubble(t, name, func(t *testing.T) { test(t, newGroupFixture(t)) })
+	}
+}

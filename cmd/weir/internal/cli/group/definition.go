@@ -1,0 +1,147 @@
+package group
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/weir-project/weir/api/client"
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
+	"github.com/weir-project/weir/fsm"
+)
+
+// definition is the file that weir group apply reads, and weir group get --export prints. A setting that it omits has its default.
+type definition struct {
+	Name               string            `json:"name"                            yaml:"name"`
+	Count              uint32            `json:"count,omitempty"                 yaml:"count,omitempty"`
+	AutoResize         *autoResize       `json:"auto_resize,omitempty"           yaml:"auto_resize,omitempty"`
+	Require            map[string]string `json:"require,omitempty"               yaml:"require,omitempty"`
+	SpreadBy           string            `json:"spread_by,omitempty"             yaml:"spread_by,omitempty"`
+	MaxShardsPerWorker uint32            `json:"max_shards_per_worker,omitempty" yaml:"max_shards_per_worker,omitempty"`
+	MaxFailingShards   *uint32           `json:"max_failing_shards,omitempty"    yaml:"max_failing_shards,omitempty"`
+	Protected          bool              `json:"protected,omitempty"             yaml:"protected,omitempty"`
+	// Shards is nil if the file leaves them to a program. Its elements are pointers because the decoder would skip a null.
+	Shards *[]*string `json:"shards,omitempty" yaml:"shards,omitempty"`
+}
+
+type autoResize struct {
+	Min       uint32 `json:"min"        yaml:"min"`
+	Max       uint32 `json:"max"        yaml:"max"`
+	SplitLoad uint32 `json:"split_load" yaml:"split_load"`
+	MergeLoad uint32 `json:"merge_load" yaml:"merge_load"`
+}
+
+const definitionKeys = "name, count, auto_resize, require, spread_by, max_shards_per_worker, max_failing_shards, protected and shards"
+
+// parseDefinition reads YAML, and thereby JSON. The decoder handles byte order marks, UTF-16 and CRLF.
+func parseDefinition(raw []byte) (*definition, error) {
+	var d definition
+	decoder := yaml.NewDecoder(bytes.NewReader(raw))
+	decoder.KnownFields(true)
+	if err := decoder.Decode(&d); err != nil && !errors.Is(err, io.EOF) {
+		return nil, call.Usage("the file is no definition of a group").Because("%s", describeYAMLError(err)).Next("use the keys %s", definitionKeys)
+	}
+	for {
+		var further any
+		err := decoder.Decode(&further)
+		if errors.Is(err, io.EOF) {
+			return &d, d.check()
+		}
+		if err != nil || further != nil {
+			return nil, call.Usage("the file continues after the definition of group %s", d.Name).Next("give each group a file of its own")
+		}
+	}
+}
+
+// describeYAMLError leaves out the names of Go's types.
+func describeYAMLError(err error) string {
+	text := err.Error()
+	if e, ok := errors.AsType[*yaml.TypeError](err); ok {
+		text = e.Errors[0]
+	}
+	text = regexp.MustCompile(`field (.*) not found in type .*`).ReplaceAllString(text, "the key $1 is unknown")
+	return regexp.MustCompile(`cannot unmarshal !!\w+(.*) into .*`).ReplaceAllString(text, "the value$1 has the wrong type")
+}
+
+func (d *definition) check() error {
+	switch err := fsm.CheckGroupName(d.Name); {
+	case d.Name == "":
+		return call.Usage("the file names no group").Next("add the key name")
+	case err != nil:
+		return call.Usage("group %q: %v", d.Name, err)
+	case d.Count > 0 && d.Shards != nil:
+		return call.Usage("the file has both count and shards").Next("keep one: a group has either a count or named shards")
+	case d.Count == 0 && d.AutoResize != nil:
+		return call.Usage("the file has auto_resize without count").Next("add the count with which the group begins")
+	case d.Shards == nil:
+		return nil
+	}
+	for i, name := range *d.Shards {
+		if name == nil {
+			return call.Usage("item %d of shards is empty or null", i+1).Next("remove it, or put the name in quotes")
+		}
+		if err := fsm.CheckShardName(*name); err != nil {
+			return call.Usage("item %d of shards: %v", i+1, err)
+		}
+	}
+	return nil
+}
+
+// shardNames returns the distinct names, sorted.
+func (d *definition) shardNames() (names []string) {
+	if d.Shards == nil {
+		return nil
+	}
+	for _, name := range *d.Shards {
+		names = append(names, *name)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// definitionOf returns a group's settings, without its shards.
+func definitionOf(g *weirv1.Group) *definition {
+	d := &definition{
+		Name: g.GetName(), Count: g.GetCount(), Require: g.GetPlacement().GetRequire(), SpreadBy: g.GetPlacement().GetSpreadBy(),
+		MaxShardsPerWorker: g.GetMaxShardsPerWorker(), MaxFailingShards: g.MaxFailingShards, Protected: g.GetProtected(),
+	}
+	if a := g.GetAutoResize(); a != nil {
+		d.AutoResize = &autoResize{Min: a.GetMinCount(), Max: a.GetMaxCount(), SplitLoad: a.GetSplitLoad(), MergeLoad: a.GetMergeLoad()}
+	}
+	return d
+}
+
+// export prints a group's definition. The shards are sorted, so that two exports can be compared.
+func export(ctx context.Context, x *call.Call, api *client.Client, g *weirv1.Group) error {
+	d := definitionOf(g)
+	if g.GetCount() == 0 {
+		var names []string
+		for shard, err := range api.Shards(ctx, &weirv1.ListShardsRequest{Read: x.Read(), Group: g.GetName(), PageSize: largestPage}) {
+			if err != nil {
+				return err
+			}
+			names = append(names, shard.GetName())
+		}
+		slices.Sort(names)
+		d.Shards = &[]*string{}
+		for _, name := range slices.Compact(names) {
+			*d.Shards = append(*d.Shards, &name)
+		}
+	}
+	if x.AsJSON() {
+		return x.JSON(d)
+	}
+	encoder := yaml.NewEncoder(x.Env.Stdout)
+	encoder.SetIndent(2)
+	if err := errors.Join(encoder.Encode(d), encoder.Close()); err != nil {
+		return fmt.Errorf("print the definition: %w", err)
+	}
+	return nil
+}
