@@ -139,7 +139,7 @@ func (p *planner) overlooks(c *choice, m *member) bool {
 	case waiting: // one failed move may have been a rare error, so it delays only further moves
 		return !c.urgent
 	case onProbation: // a stranded shard has nothing to lose, and telling suspects apart takes every worker
-		return stranded || c.crashes.Suspect
+		return stranded || c.crashes.IgnoresProbation()
 	case suspect, failsToLoad: // it may have been repaired, while the trusted workers have broken
 		return stranded
 	default:

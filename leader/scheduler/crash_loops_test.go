@@ -130,3 +130,48 @@ func TestCrash_SeveralPoisonShardsAreNotTakenForARelease(t *testing.T) {
 	w.poisonedFor(60_000, 3, 2_000)
 	require.Zero(t, w.poisonedFor(100_000, 3, 2_000))
 }
+
+// crashSizes runs a crash loop, and returns how many shards each crash has stopped.
+func (w *world) crashSizes(forMS uint64, dies func(fsm.Node, uint64) bool) (sizes []int) {
+	w.crashLoop(forMS, func(n fsm.Node, nowMS uint64) bool {
+		died := dies(n, nowMS)
+		if died {
+			sizes = append(sizes, len(w.shardsOn(n.Incarnation)))
+		}
+		return died
+	})
+	return sizes
+}
+
+// Its crashes put the restarted workers on probation, which must not gather all shards on the one that is left.
+func TestCrash_ASlowOneEndsUpAlone(t *testing.T) {
+	for culprit, fuseMS := range map[fsm.DispatcherID]uint64{1: 30_000, 7: 12_000, 24: 30_000} {
+		w := newGroupWorld(t, 24)
+		for range 3 {
+			w.process()
+		}
+		sizes := w.crashSizes(14*fuseMS, w.poisoned([]fsm.DispatcherID{culprit}, fuseMS, new(int)))
+		require.Equal(t, 1, slices.Max(sizes[6:]), "shard %d: %v", culprit, sizes)
+		// To tell the last two suspects apart while one worker restarts, one of them has to join all the other shards.
+		large := slices.DeleteFunc(slices.Clone(sizes), func(shards int) bool { return shards <= 16 })
+		require.LessOrEqual(t, len(large), 1, "shard %d: %v", culprit, sizes)
+	}
+}
+
+// With two bad workers, healthy shards have three strikes before the probation begins. They must still go to the previous release.
+func TestCrash_AStalledDeployOfABadReleaseKeepsNoShard(t *testing.T) {
+	for _, lifeMS := range []uint64{20_000, 45_000} {
+		w := newCrashWorld(t, 24, 3)
+		beganMS := w.s.Meta().TimeMS
+		dies := func(n fsm.Node, nowMS uint64) bool {
+			return n.RegisteredMS >= beganMS && nowMS-n.RegisteredMS >= lifeMS
+		}
+		for _, old := range slices.Collect(w.s.View().Workers("g"))[:2] {
+			w.process()
+			w.must(&fsm.Goodbye{Node: old.Name, Incarnation: old.Incarnation})
+			w.crashLoop(lifeMS/2, dies)
+		}
+		sizes := w.crashSizes(6*lifeMS, dies)
+		require.Zero(t, slices.Max(sizes[4:]), "%d ms: %v", lifeMS, sizes)
+	}
+}

@@ -13,7 +13,7 @@
 //   - Spreading: the scheduler keeps shards with strikes apart, so that only the cause of the crashes collects more.
 //   - Isolation: that shard then runs on a worker of its own (strikes.go).
 //   - Backoff: it waits before each retry, the longer the more a crash would cost (waits.go).
-//   - Probation: while new workers keep crashing, older ones get the shards (probation.go).
+//   - Probation: while new workers keep crashing, older ones get the shards, except those that crash at any age (probation.go).
 //
 // A shard is isolated only on strong evidence: the process has named it, or the crashes come right after its start. Slower crashes are
 // left to a person, because a bad release or a failing machine produces the same records. Rules that try to tell those apart either

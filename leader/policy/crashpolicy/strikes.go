@@ -26,6 +26,19 @@ type Shard struct {
 	// them to LastMS. Both are zero unless the shard is isolated.
 	isolations int
 	isolatedMS uint64
+	// youngestMS and oldestMS are the lowest and the highest age at which a worker has given it a strike.
+	youngestMS, oldestMS uint64
+	// leads means that no shard in its latest crash has more strikes.
+	leads bool
+}
+
+// IgnoresProbation reports whether the crashes follow the shard, and not the age of its workers. Probation cannot protect such a shard, and
+// would only send it to the worker that has all the others.
+//
+// Strikes alone do not show that. A bad release gives healthy shards as many, and one of them would then stay with each crashing worker for
+// ever. But a release kills its workers at similar ages. Nor may a shard that has fewer strikes than a neighbor follow that one to an empty worker.
+func (s Shard) IgnoresProbation() bool {
+	return s.Suspect || (s.Strikes >= Repeated && s.leads && s.oldestMS >= outliveMS(s.youngestMS))
 }
 
 // Isolated reports whether the shard is taken to kill its workers.
@@ -68,7 +81,7 @@ func (a *Assessment) addStrikes(losses []loss, l *loss) (explained bool) {
 	slices.Sort(counts)
 	for _, r := range struck {
 		fewer, _ := slices.BinarySearch(counts, r.Strikes)
-		r.Rivals = len(counts) - fewer
+		r.Rivals, r.leads = len(counts)-fewer, r.Strikes == counts[len(counts)-1]
 		if r.implicated() && (r.Rivals == 1 || r.Isolated()) {
 			r.isolations++
 		}
@@ -95,6 +108,10 @@ func (a *Assessment) recordAfter(losses []loss, previous fsm.ShardLoss) *record 
 // strike adds a crash. The run before the first says nothing, because the shard's data may have turned bad at any time during it.
 func (r *record) strike(l *loss) {
 	r.Strikes++
+	if r.Strikes == 1 {
+		r.youngestMS = l.lifeMS()
+	}
+	r.youngestMS, r.oldestMS = min(r.youngestMS, l.lifeMS()), max(r.oldestMS, l.lifeMS())
 	shorterMS, longerMS := min(r.ranMS, r.lastRunMS), max(r.ranMS, r.lastRunMS)
 	r.Suspect = r.Strikes >= Repeated && longerMS <= promptMS
 	r.Cause, r.Named = l.Cause, l.Culprit != 0
