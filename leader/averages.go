@@ -71,8 +71,11 @@ func resizesShards(view *fsm.View) bool {
 	return false
 }
 
-// measureShards is measure for a worker. A stalled shard has no rate, because it is not idle. A shard without any load reports nothing.
-// Neither may a busy one have reported to a new leader, so the window in which a first report arrives gives no rate.
+// measureShards is measure for a worker. A blocked shard has no rate, because it is not idle. A lagging one has a rate, but its load is
+// higher, so it may be split and not merged.
+//
+// A shard without any load reports nothing. Neither may a busy one have reported to a new leader, so the window in which a first report
+// arrives gives no rate.
 func (a *averages) measureShards(last *averages, windowMS int64, rows iter.Seq[fsm.Dispatcher], progress []session.Progress) {
 	reported := make(map[fsm.DispatcherID]session.Progress, len(progress))
 	for _, p := range progress {
@@ -81,8 +84,8 @@ func (a *averages) measureShards(last *averages, windowMS int64, rows iter.Seq[f
 	for row := range rows {
 		p, pair := reported[row.ID], session.Pair{Dispatcher: row.ID, Epoch: row.Epoch}
 		shard := average{rows: p.Rows}
-		if before, ok := last.spans[pair]; ok && !p.Stalled() && p.Rows >= before.rows && (before.rows > 0 || p.Rows == 0) {
-			shard.rate, shard.keptUp = (p.Rows-before.rows)*1_000/uint64(windowMS), true
+		if before, ok := last.spans[pair]; ok && !p.Blocked() && p.Rows >= before.rows && (before.rows > 0 || p.Rows == 0) {
+			shard.rate, shard.keptUp = (p.Rows-before.rows)*1_000/uint64(windowMS), !p.Stalled()
 		}
 		a.spans[pair] = shard
 	}

@@ -42,13 +42,15 @@ func TestOnlySteadilyStreamingSpansAreSplitOrMerged(t *testing.T) {
 	}
 }
 
-func TestAShardHasARateDespiteAWarning(t *testing.T) {
+func TestOnlyABlockedShardHasNoRate(t *testing.T) {
 	rows := []fsm.Dispatcher{{ID: 1, Epoch: 1}}
-	for reason, hasRate := range map[string]bool{session.ReasonErrorsCaught: true, "SHARD_TX_FAILING": false} {
+	for reason, want := range map[string]average{
+		session.ReasonErrorsCaught: {rate: 8, keptUp: true}, session.ReasonLagging: {rate: 8}, session.ReasonLagUnknown: {rate: 8}, "SHARD_TX_FAILING": {},
+	} {
 		first, second := newAverages(clock.Reading{}), newAverages(clock.Reading{})
 		first.measureShards(&averages{}, 0, slices.Values(rows), []session.Progress{{Dispatcher: 1, Rows: 1}})
 		second.measureShards(first, 1000, slices.Values(rows), []session.Progress{{Dispatcher: 1, Rows: 9, StallReason: reason}})
-		_, known := second.Rate(rows[0])
-		require.Equal(t, hasRate, known, reason)
+		rate, known := second.Rate(rows[0])
+		require.Equal(t, want, average{rate: rate, keptUp: known}, reason)
 	}
 }

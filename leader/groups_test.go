@@ -93,3 +93,25 @@ func TestAllSilentNodesExpireAfterOneLease(t *testing.T) {
 		require.Equal(h.t, 24, survivor.holds())
 	})
 }
+
+func TestBalancingSparesTheShardsThatReportALongWrite(t *testing.T) {
+	inBubble(t, func(h *harness) {
+		h.createGroup(8)
+		first := h.joinWorker("a")
+		h.pass(time.Second)
+		var long []session.Progress
+		for id := fsm.DispatcherID(1); id <= 4; id++ {
+			long = append(long, session.Progress{Dispatcher: id, Epoch: h.dispatcher(id).Epoch, LagMS: -1, LongWrite: true})
+		}
+		first.with(func() { first.progress = long })
+		h.pass(time.Second)
+		first.with(func() { first.progress = nil }) // a worker reports only changes
+		h.pass(2 * demandStale)
+		second := h.joinWorker("b")
+		h.pass(30 * time.Second)
+		require.Equal(t, 4, second.holds())
+		for _, p := range long {
+			require.Equal(t, p.Epoch, h.dispatcher(p.Dispatcher).Epoch)
+		}
+	})
+}

@@ -126,7 +126,14 @@ func (l *loads) Rate(row fsm.Dispatcher) (uint64, bool) {
 	return m.summarized, known && m.observed > 0
 }
 
+// inLongWrite reports whether a move would discard the work of a long transaction. A shard has no position from which to infer that,
+// so its worker reports it.
 func (l *loads) inLongWrite(row fsm.Dispatcher) bool {
+	c := l.of(row.Incarnation).peer
+	if c != nil && c.isWorker.Load() {
+		p, _ := c.progressOf(row, l.now)
+		return p.LongWrite
+	}
 	m, reported := l.meter(row)
 	return reported && m.inLongWrite()
 }

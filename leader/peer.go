@@ -229,17 +229,17 @@ func (c *peer) recordProgress(view *fsm.View, updates []session.Progress, at clo
 	}
 }
 
-// reportsOnlyLag reports whether a shard's entry has a lag, but no news of its load or of a stall. As a sample of the load, such
+// reportsOnlyLag reports whether a shard's entry has a lag, but no news of its load or of being blocked. As a sample of the load, such
 // an entry would keep a meter alive for each idle shard, and the scheduler reads all meters in every rateWindow. c.mu must be held.
 func (c *peer) reportsOnlyLag(p *session.Progress) bool {
-	if !p.HasShardLag || p.StallReason != "" {
+	if !p.HasShardLag || p.Blocked() {
 		return false
 	}
 	last := c.progress[p.Dispatcher]
 	if last.Epoch != p.Epoch {
 		return p.Rows == 0 && !p.Idle
 	}
-	return p.Rows == last.Rows && p.Idle == last.Idle && last.StallReason == ""
+	return p.Rows == last.Rows && p.Idle == last.Idle && !last.Blocked()
 }
 
 func (c *peer) progressOf(row fsm.Dispatcher, now clock.Reading) (session.Progress, bool) {

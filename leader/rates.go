@@ -127,7 +127,7 @@ func (m *meter) endWindow(p *session.Progress, span time.Duration) {
 	if written > 0 { // a rate of 0 would look like a stall
 		m.rate = max(m.rate, 1)
 	}
-	if p.StallReason != "" {
+	if p.Blocked() {
 		return // a placement that waits for a lock or for its sink says nothing about its demand or its node
 	}
 	m.observed = min(m.observed+span, demandHorizon)
@@ -149,9 +149,9 @@ func (m *meter) demand(now clock.Reading) uint64 {
 	return uint64(m.written / max(m.coverage, 1.0/maxCorrection) * m.fading(now))
 }
 
-// inLongWrite reports whether the placement has been working on one transaction for a while. A move would discard that work.
+// inLongWrite reports whether the position has stood still for a while despite a lag, which means that one transaction takes that long.
 func (m *meter) inLongWrite() bool {
-	return m.started && clock.MinElapsed(m.advanced, m.at) > 2*rateWindow
+	return m.started && clock.MinElapsed(m.advanced, m.at) > session.LongWriteAfter
 }
 
 // fading returns a factor from 1 to 0 by which to scale the averages. Nodes report only changes, so a placement without recent

@@ -120,3 +120,16 @@ func TestAShardsLagIsNoSampleOfItsLoad(t *testing.T) {
 		reportOnlyLag(demandStale + 2*rateWindow)
 	})
 }
+
+func TestOnlyABlockedShardHasNoLoad(t *testing.T) {
+	for reason, want := range map[string]int{
+		session.ReasonLagging: 1_000, session.ReasonLagUnknown: 1_000, session.ReasonErrorsCaught: 1_000, "SHARD_TX_FAILING": 0,
+	} {
+		withWriter(t, func(h *harness, w *writer) {
+			w.progress.StallReason, w.progress.HasShardLag = reason, reason == session.ReasonLagging
+			w.write(12, 1_000)
+			rate, _ := h.loads().Node(w.node.inc)
+			require.InDelta(h.t, want, rate, 150, reason)
+		})
+	}
+}

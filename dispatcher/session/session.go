@@ -1,6 +1,8 @@
 package session
 
 import (
+	"time"
+
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
 )
@@ -78,6 +80,15 @@ const ReasonBarrierStalled = "BARRIER_STALLED"
 // ReasonErrorsCaught is the only [Progress.StallReason] that is a mere warning: the shard counts as working.
 const ReasonErrorsCaught = "SHARD_ERRORS_CAUGHT"
 
+// These stalls say that a shard's lag is beyond its limit, or cannot be measured. The shard may be working at full speed.
+const (
+	ReasonLagging    = "SHARD_LAGGING"
+	ReasonLagUnknown = "SHARD_LAG_UNKNOWN"
+)
+
+// LongWriteAfter is the age from which a transaction is worth more than a move for balance, which would roll it back.
+const LongWriteAfter = 4 * time.Second
+
 // Progress is the status of one dispatcher. It is soft state and is not replicated.
 type Progress struct {
 	Dispatcher fsm.DispatcherID
@@ -112,10 +123,17 @@ type Progress struct {
 	// ShardLagMS is how long a shard's work has waited, if HasShardLag is set. Unlike LagMS, it does not steer the scheduler.
 	ShardLagMS  uint64
 	HasShardLag bool
+	// LongWrite is set while one of a shard's transactions has been open for [LongWriteAfter].
+	LongWrite bool
 }
 
-// Stalled reports whether something blocks the dispatcher.
+// Stalled reports whether the dispatcher does not count as working.
 func (p *Progress) Stalled() bool { return p.StallReason != "" && p.StallReason != ReasonErrorsCaught }
+
+// Blocked reports whether a stall keeps the dispatcher from its work, so that its rate says nothing about its load.
+func (p *Progress) Blocked() bool {
+	return p.Stalled() && p.StallReason != ReasonLagging && p.StallReason != ReasonLagUnknown
+}
 
 // Report carries state changes of placements. Each is retransmitted until it is acknowledged.
 type Report struct {

@@ -84,7 +84,11 @@ func (b *balancer) apart(from, to *node) bool {
 	weight := min(from.weight, to.weight)
 	dispatchers := (float64(from.dispatchers)/from.weight - float64(to.dispatchers)/to.weight) * weight
 	rate := (from.rate/from.weight - to.rate/to.weight) * weight
-	return dispatchers > float64(b.in.Limits.BalanceSlack) || rate > float64(b.in.Limits.LoadSlack)
+	slack := float64(b.in.Limits.BalanceSlack)
+	if b.isGroup() { // idle shards weigh little, so a few more of them would let every ripple of the load cause moves
+		slack = max(slack, b.tolerance*float64(to.dispatchers)/to.weight*weight)
+	}
+	return dispatchers > slack || rate > float64(b.in.Limits.LoadSlack)
 }
 
 // relieve proposes transfers from one node.

@@ -321,6 +321,8 @@ func (e *explainer) disadvantageOf(m *member) (code, text string) {
 		return "may-restart", e.sayf("other {node}s have just restarted, and it may be next")
 	case e.awaitsWarmUpRetry(e.row):
 		return "warm-up-failed", load + ", but the shard's moves are backing off after a failed warm-up"
+	case e.inLongWrite(e.row) && e.isGroup():
+		return "cooldown", load + ", but a move would roll back the shard's long transaction"
 	case !e.cooledDown(e.row) && e.isGroup():
 		return "cooldown", load + ", but the shard has just started or failed"
 	case !e.cooledDown(e.row):

@@ -1,6 +1,10 @@
 package scheduler
 
-import "github.com/weir-project/weir/fsm"
+import (
+	"slices"
+
+	"github.com/weir-project/weir/fsm"
+)
 
 // The policies treat a shard group like a changefeed whose pool consists of the group's workers. This file has the small
 // differences; shard_errors.go, peer_comparison.go, crashes.go, isolate.go and hosts.go have the policies that only groups have.
@@ -8,6 +12,31 @@ import "github.com/weir-project/weir/fsm"
 // startingGroup reports whether the fleet is a group whose workers have all just started. The first of them has usually created
 // the group and received every shard, and handing most of those on within the budget of moves could take minutes.
 func (f *fleet) startingGroup() bool { return f.isGroup() && !f.established }
+
+// The idle costs of a group's shards add up to idleShare of its load, and at least to idleSlackShare of Limits.LoadSlack for each worker.
+const (
+	idleShare      = 0.1
+	idleSlackShare = 0.5
+)
+
+// weighIdleShards lowers the idle cost of a group that reports load. Each group has its own unit of load, so at a fixed cost many idle
+// shards can outweigh the busy ones. The lower bound keeps a trickle of work from outweighing all idle shards in turn.
+func (r *round) weighIdleShards(f *fleet) {
+	workers := slices.Concat(f.nodes, f.draining)
+	rate, shards := 0.0, 0
+	for _, n := range workers {
+		rate += n.rate
+		shards += n.dispatchers
+	}
+	if rate == 0 || shards == 0 {
+		return
+	}
+	total := max(idleShare*rate, idleSlackShare*float64(r.in.Limits.LoadSlack)*float64(len(workers)))
+	f.idle = min(f.idle, total/float64(shards))
+	for _, n := range workers {
+		r.adjust(n, 0, 0)
+	}
+}
 
 func (p *planner) parked(row fsm.Dispatcher) bool {
 	if !p.feedOf(row).IsGroup() {

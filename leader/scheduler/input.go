@@ -46,7 +46,8 @@ type Input struct {
 	InLongWrite func(fsm.Dispatcher) bool
 	// Averages provides the long-term rates that decide splits and merges. Nil selects Loads.
 	Averages Rates
-	// ShardAverages provides the long-term rates by which groups are resized automatically. Nil disables that.
+	// ShardAverages provides the long-term rates by which groups are resized automatically. Nil disables that. A rate that is not known
+	// is a lower bound, as for a shard that lags.
 	ShardAverages Rates
 	// SplitKeys returns the ascending keys at which to split a dispatcher, or false if there are none. Nil disables
 	// splitting, because the scheduler does not know a table's key distribution.

@@ -44,7 +44,7 @@ type Limits struct {
 	// MovesPerMinute limits the moves for balance and for gathering. Zero means no limit.
 	MovesPerMinute int
 	// IdleRate is the cost of a dispatcher that writes nothing, in rows per second; zero means 1. A node's load is the sum of
-	// the rates and the idle costs of its dispatchers.
+	// the rates and the idle costs of its dispatchers. A group that reports load may have a lower idle cost.
 	IdleRate uint64
 	// BalancePercent is how far a node's load may be above or below the mean of its pool.
 	BalancePercent uint64

@@ -10,6 +10,7 @@ import (
 
 // node is a live node that is reachable or draining.
 type node struct {
+	fleet        *fleet
 	number       int // index in fleet.nodes; -1 for a draining node
 	name         fsm.NodeName
 	incarnation  fsm.Incarnation
@@ -52,7 +53,7 @@ func (r *round) adjust(n *node, dispatchers int, rate float64) {
 	had := n.dispatchers
 	n.dispatchers = max(0, had+dispatchers)
 	n.rate = max(0, n.rate+rate)
-	n.load = n.rate + r.idle*float64(n.dispatchers)
+	n.load = n.rate + n.fleet.idle*float64(n.dispatchers)
 	r.countHost(n, had)
 }
 
@@ -90,7 +91,7 @@ func (r *round) readNodes() {
 func (r *round) readNode(row *fsm.Node, f *fleet) *node {
 	in := &r.in
 	n := &node{
-		number: -1, name: row.Name, incarnation: row.Incarnation, labels: row.Labels,
+		fleet: f, number: -1, name: row.Name, incarnation: row.Incarnation, labels: row.Labels,
 		registeredAt: row.RegisteredAt, ageMS: r.nowMS - row.RegisteredMS,
 		weight:     float64(cmp.Or(row.Weight, fsm.DefaultWeight)) / fsm.DefaultWeight,
 		placements: in.View.DrainLeft(*row), capacity: in.View.Capacity(row), rateKnown: true,

@@ -214,10 +214,17 @@ func (p *planner) pinned(row fsm.Dispatcher) bool {
 	return pinned
 }
 
-// undisturbed reports whether a dispatcher is not blocked at a barrier, in the middle of a long write, or recovering from a
-// failure or a crash. A changefeed's dispatcher recovers in Policy.HealthyMS.
-func (p *planner) undisturbed(row fsm.Dispatcher) bool {
-	if row.Waits || (p.in.InLongWrite != nil && p.in.InLongWrite(row)) {
+// undisturbed reports whether a dispatcher is settled, and not in the middle of a long write.
+func (p *planner) undisturbed(row fsm.Dispatcher) bool { return p.settled(row) && !p.inLongWrite(row) }
+
+func (p *planner) inLongWrite(row fsm.Dispatcher) bool {
+	return p.in.InLongWrite != nil && p.in.InLongWrite(row)
+}
+
+// settled reports whether a dispatcher is neither blocked at a barrier, nor recovering from a failure or a crash. A changefeed's
+// dispatcher recovers in Policy.HealthyMS.
+func (p *planner) settled(row fsm.Dispatcher) bool {
+	if row.Waits {
 		return false
 	}
 	if p.isGroup() {

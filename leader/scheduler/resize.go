@@ -17,7 +17,8 @@ const (
 	autoResizeEveryMS = 1_000
 )
 
-// resize proposes the splits and merges that a group's resize still needs, or else those that its loads call for.
+// resize proposes the splits and merges that a group's resize still needs, or else those that its loads call for. Only the latter wait
+// for long writes: a requested step can have hundreds of shards, which might never all be between two transactions.
 func (p *planner) resize() {
 	failure := p.in.View.WarmUpFailureOf(fsm.WarmUpSubject{Group: p.group.ID})
 	if p.group.Status != fsm.ChangefeedRunning || !p.hasReshardRoom() || !p.mayInterrupt() || p.nowMS < warmup.RetryAtMS(&failure) {
@@ -55,19 +56,19 @@ func (p *planner) hasReshardRoom() bool { return p.room() > 0 && p.ops.reshards 
 func (p *planner) resizeByLoad(keys fsm.ShardKeys, row fsm.Dispatcher) bool {
 	auto := p.group.Resizing.Auto
 	rate, known := p.in.ShardAverages.Rate(row)
-	if !known || p.pinned(row) {
+	if (!known && rate == 0) || p.pinned(row) || p.inLongWrite(row) {
 		return true
 	}
 	if rate >= uint64(auto.SplitRate) && 2*keys.Count <= auto.MaxCount {
 		return p.reshard(fsm.ResizeStep{Sources: []fsm.Dispatcher{row}, Children: 2}, 2*keys.Count, "its load is at or above that for a split")
 	}
 	other, even := keys.Sibling()
-	if !even || other.Number < keys.Number || keys.Count/2 < auto.MinCount {
+	if !known || !even || other.Number < keys.Number || keys.Count/2 < auto.MinCount {
 		return true
 	}
 	shard, sibling, exists := p.in.View.Shard(p.group, other.Name())
 	more, known := p.in.ShardAverages.Rate(sibling)
-	if !exists || p.group.KeysOf(&shard) != other || !known || rate+more > uint64(auto.MergeRate) || p.pinned(sibling) {
+	if !exists || p.group.KeysOf(&shard) != other || !known || rate+more > uint64(auto.MergeRate) || p.pinned(sibling) || p.inLongWrite(sibling) {
 		return true
 	}
 	return p.reshard(fsm.ResizeStep{Sources: []fsm.Dispatcher{row, sibling}, Children: 1}, keys.Count/2,
@@ -78,7 +79,7 @@ func (p *planner) resizeByLoad(keys fsm.ShardKeys, row fsm.Dispatcher) bool {
 // false if the plan can take no more.
 func (p *planner) reshard(step fsm.ResizeStep, count uint32, why string) bool {
 	unfit := func(row fsm.Dispatcher) bool {
-		return !p.movable(row) || !p.undisturbed(row) || p.nodeOf[row.Incarnation] == nil
+		return !p.movable(row) || !p.settled(row) || p.nodeOf[row.Incarnation] == nil
 	}
 	if slices.ContainsFunc(step.Sources, unfit) {
 		return true

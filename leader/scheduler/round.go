@@ -16,6 +16,8 @@ type fleet struct {
 	nodes    []*node        // possible destinations, sorted by name
 	draining []*node
 	ops      operatorStats
+	// idle is the cost of a dispatcher besides its rate; see weighIdleShards.
+	idle float64
 	// established means that a usable node registered at least Limits.ColdStartMS ago.
 	established bool
 	// fenced means that a node is fenced and has not expired yet.
@@ -31,7 +33,6 @@ type round struct {
 	in    Input
 	meta  fsm.Meta
 	nowMS uint64
-	idle  float64 // Limits.IdleRate
 	// agents are the nodes that run changefeeds, and groups the other fleets, oldest first.
 	agents      *fleet
 	groups      []*fleet
@@ -56,8 +57,9 @@ func newRound(in Input) *round {
 	if in.Limits.LoadSlack == 0 {
 		in.Loads = nil
 	}
+	idle := float64(in.Limits.IdleRate)
 	r := &round{
-		in: in, meta: meta, nowMS: meta.TimeMS, idle: float64(in.Limits.IdleRate), agents: &fleet{}, byName: make(map[string]*fleet),
+		in: in, meta: meta, nowMS: meta.TimeMS, agents: &fleet{idle: idle}, byName: make(map[string]*fleet),
 		nodeOf: make(map[fsm.Incarnation]*node), checks: make(map[Route]Check), busyWorkers: make(map[string]int),
 		recoveredMS: make(map[fsm.ChangefeedID]uint64),
 	}
@@ -66,11 +68,14 @@ func newRound(in Input) *round {
 		r.recoveredMS[c.Changefeed] = c.RecoveredMS
 	}
 	for group := range in.View.Groups() {
-		r.byName[group.Name] = &fleet{group: group}
+		r.byName[group.Name] = &fleet{group: group, idle: idle}
 		r.groups = append(r.groups, r.byName[group.Name])
 	}
 	r.scanOperators()
 	r.readNodes()
+	for _, f := range r.groups {
+		r.weighIdleShards(f)
+	}
 	return r
 }
 

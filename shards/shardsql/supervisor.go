@@ -57,6 +57,9 @@ type supervisor struct {
 	endAttempt context.CancelFunc
 	running    sqlfence.Tx // the transaction whose function is running
 	committing bool
+	// called is when the current attempt has called the function, or zero. long means that the shard counts the attempt as a long write.
+	called time.Time
+	long   bool
 	// overdue is the error of a call whose time ran out while it waited for the database.
 	overdue error
 	// finish calls those of these that are set.
@@ -164,6 +167,7 @@ func (s *supervisor) finish() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.ended = true
+	s.endLongWrite()
 	for _, stop := range []func() bool{s.stopReport, s.stopGrace} {
 		if stop != nil {
 			stop()
@@ -299,7 +303,7 @@ func (s *supervisor) enter(ctx context.Context, record func()) error {
 func (s *supervisor) callFunction(t transaction) error {
 	s.function.Add(1)
 	defer s.function.Done()
-	if err := s.enter(s.caller, func() { s.running = t.Tx }); err != nil {
+	if err := s.enter(s.caller, func() { s.running, s.called = t.Tx, clock.Wall() }); err != nil {
 		return err
 	}
 	defer func() {
@@ -326,4 +330,5 @@ func (s *supervisor) retrying(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.retried, s.committing = err, false
+	s.endLongWrite()
 }

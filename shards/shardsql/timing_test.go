@@ -506,3 +506,24 @@ func TestPollBacksOffOnlyWithoutWork(t *testing.T) {
 		require.InDelta(t, 7500, gaps[13].Microseconds(), 2500)
 	})
 }
+
+func TestLeaderKnowsOfALongTransactionUntilItEnds(t *testing.T) {
+	inHandler(t, func(ctx context.Context, t *testing.T, s *scene) {
+		reportedAfter := func(d time.Duration) bool {
+			time.Sleep(d)
+			row, err := s.cluster.Client().Dispatcher(t.Context(), 1, nil)
+			require.NoError(t, err)
+			return row.GetProgress().GetLongWrite()
+		}
+		attempts := 0
+		require.NoError(t, s.pool.Do(ctx, s.shard, func(context.Context, fakeTx) error {
+			require.False(t, reportedAfter(3500*time.Millisecond), "each attempt is a new transaction")
+			require.True(t, reportedAfter(2*time.Second))
+			if attempts++; attempts == 1 {
+				return serializationError{}
+			}
+			return nil
+		}))
+		require.False(t, reportedAfter(2*time.Second))
+	})
+}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fence/clock"
 )
 
@@ -31,7 +32,7 @@ func (s *supervisor) report() {
 	if s.ended {
 		return
 	}
-	s.stopReport = clock.AfterFunc(reportEvery, s.report)
+	s.stopReport = clock.AfterFunc(s.reviewLongWrite(), s.report)
 	detail := "it waits for a connection or for the shard's fence row; check the database, the size of the pool, and whether idle " +
 		"transactions of a paused worker fill a pooler"
 	waited, running := clock.Wall().Sub(s.since), s.running != nil
@@ -48,4 +49,26 @@ func (s *supervisor) report() {
 		detail = "the database has not responded to its commit; check the database and its synchronous standbys"
 	}
 	s.shard.SetStall(s, errDatabaseWait.Error(), detail, elapsedAt(s.shard, s.since))
+}
+
+// reviewLongWrite tells the leader of a transaction that a move should not roll back. It returns when the next report is due, and
+// requires the lock.
+func (s *supervisor) reviewLongWrite() time.Duration {
+	if s.called.IsZero() || s.long {
+		return reportEvery
+	}
+	if left := session.LongWriteAfter - clock.Wall().Sub(s.called); left > 0 {
+		return min(left, reportEvery)
+	}
+	s.long = true
+	s.shard.CountLongWrites(1)
+	return reportEvery
+}
+
+// endLongWrite follows each attempt, and requires the lock.
+func (s *supervisor) endLongWrite() {
+	if s.long {
+		s.shard.CountLongWrites(-1)
+	}
+	s.called, s.long = time.Time{}, false
 }

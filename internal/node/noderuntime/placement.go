@@ -39,7 +39,7 @@ type Placement struct {
 	// Guarded by inc.mu.
 	ran       bool             // the runner has called Running
 	sent      session.Progress // the progress that was last sent in this session
-	sentStall bool             // a stall was sent in this session or an earlier one
+	sentState bool             // a stall or a long write was sent in this session or an earlier one
 }
 
 func newPlacement(inc *Incarnation, pair session.Pair, work *fsm.Work, resource Resource) *Placement {

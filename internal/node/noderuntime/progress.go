@@ -71,8 +71,8 @@ func (inc *Incarnation) progress() []session.Progress {
 		}
 		inc.unreported[pair] = waited
 		rank := s.LagMS + int64(waited)*time.Second.Milliseconds()
-		if inc.node.cfg.Group != "" && s.StallReason != p.sent.StallReason {
-			rank += time.Hour.Milliseconds() // health must not wait for the load of thousands of other shards
+		if inc.node.cfg.Group != "" && (s.StallReason != p.sent.StallReason || s.LongWrite != p.sent.LongWrite) {
+			rank += time.Hour.Milliseconds() // health and the scheduler must not wait for the load of thousands of other shards
 		}
 		all = append(all, ranked{s, rank, onlyPositionDiffers(p.sent, s)})
 	}
@@ -91,7 +91,7 @@ func (inc *Incarnation) progress() []session.Progress {
 		pair := session.Pair{Dispatcher: all[i].Dispatcher, Epoch: all[i].Epoch}
 		p := inc.active[pair]
 		p.sent = all[i].Progress
-		p.sentStall = p.sentStall || p.sent.StallReason != ""
+		p.sentState = p.sentState || hasState(&p.sent)
 		delete(inc.unreported, pair)
 	}
 	for pair := range inc.unreported {
@@ -115,13 +115,16 @@ func (inc *Incarnation) progressCandidates() iter.Seq2[session.Pair, *Placement]
 	}
 }
 
-// hasNews reports whether a shard's progress may differ from what the leader knows. A leader keeps a stall across sessions, and the
-// heartbeat that ended the stall may have been lost, so a shard that has ever reported one always has news. Nothing
+// hasNews reports whether a shard's progress may differ from what the leader knows. A leader keeps a stall or a long write across
+// sessions, and the heartbeat that ended it may have been lost, so a shard that has ever reported one always has news. Nothing
 // acknowledges cursors, so they always count too.
 func (p *Placement) hasNews(now session.Progress) bool {
 	lagChanged := now.ShardLagMS != p.sent.ShardLagMS || now.HasShardLag != p.sent.HasShardLag
-	return lagChanged || now.Rows != p.sent.Rows || now.Idle != p.sent.Idle || now.StallReason != "" || p.sentStall || now.Cursors != ""
+	return lagChanged || now.Rows != p.sent.Rows || now.Idle != p.sent.Idle || hasState(&now) || p.sentState || now.Cursors != ""
 }
+
+// hasState reports whether an entry says something that stays in force until another entry withdraws it.
+func hasState(p *session.Progress) bool { return p.StallReason != "" || p.LongWrite }
 
 // runningSets returns the hash and the minimum position of each changefeed's running set. A placement whose runner has returned
 // counts with its final position until the leader acknowledges its final report. inc.mu must be held.

@@ -27,6 +27,7 @@ func fromNodeMessages() map[string]session.FromNode {
 		"heartbeat with a stale table": {Heartbeat: &session.Heartbeat{Progress: []session.Progress{
 			{Dispatcher: 2, StaleSinceMS: 6},
 		}}},
+		"heartbeat with a long write": {Heartbeat: &session.Heartbeat{Progress: []session.Progress{{Dispatcher: 2, LongWrite: true}}}},
 		"heartbeat": {Heartbeat: &session.Heartbeat{
 			Seq: 1, GateOpen: true, GateReason: "r", NewestAck: 2, OrdersTerm: 3, OrdersIndex: 4, SetHash: math.MaxUint64,
 			Dispatchers: 5, HighestGeneration: 6, Progress: []session.Progress{

@@ -3,6 +3,7 @@ package worker
 import (
 	"errors"
 
+	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
 )
 
@@ -17,8 +18,8 @@ const (
 	reasonRetrying = "HANDLER_RETRYING"
 	reasonFlush    = "FLUSH_FAILED"
 
-	reasonLagging    = "SHARD_LAGGING"
-	reasonLagUnknown = "SHARD_LAG_UNKNOWN"
+	reasonLagging    = session.ReasonLagging
+	reasonLagUnknown = session.ReasonLagUnknown
 )
 
 // ErrNotOwner matches every [LostError].

@@ -260,7 +260,7 @@ func (r *runner) hungDetail() string {
 // Progress implements noderuntime.Runner.
 func (r *runner) Progress(now time.Duration) session.Progress {
 	r.loadChanged.Store(false) // before the load is read, so that no later addition goes unmarked
-	progress := session.Progress{LagMS: -1, Rows: r.load.Load(), Cursors: r.cursors.get()}
+	progress := session.Progress{LagMS: -1, Rows: r.load.Load(), Cursors: r.cursors.get(), LongWrite: r.longWrites.Load() > 0}
 	progress.ShardLagMS, progress.HasShardLag = r.lag.get()
 	progress.Idle = progress.Rows == 0 && r.progress.made.Load()
 	if stall, found := r.stalls.oldest(); found {

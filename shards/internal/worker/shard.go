@@ -33,6 +33,7 @@ type Shard struct {
 	lost        atomic.Pointer[LostError]
 	load        atomic.Uint64
 	loadChanged atomic.Bool // the runtime has been told of load that it has not read yet
+	longWrites  atomic.Int32
 	progress    progress
 	claims      sync.Map
 	claimed     atomic.Bool // see NoteClaim
@@ -137,6 +138,12 @@ func (s *Shard) AddLoad(n uint64) {
 	if !s.loadChanged.Swap(true) {
 		s.placement.MarkProgress()
 	}
+}
+
+// CountLongWrites adds to the number of transactions that have been open for session.LongWriteAfter.
+func (s *Shard) CountLongWrites(change int32) {
+	s.longWrites.Add(change)
+	s.placement.MarkProgress()
 }
 
 // Advance raises the number that the shard contributes to its group's watermark.

@@ -43,7 +43,7 @@ class Placement:
     report: pb.PlacementReport | None = None  # not yet acknowledged
     report_due: float = 0.0
     in_running_set: bool = False
-    progress_sent: tuple[int, str, str, bool, str, int | None] | None = None
+    progress_sent: tuple[int, str, str, bool, str, int | None, bool] | None = None
     progress_sent_at: float = 0.0
     reached: int = 0  # for the watermark, as of the last heartbeat
 
@@ -66,17 +66,18 @@ class Placement:
             return False
         ownership = ownership_of(self.runner.shard)
         stall = ownership.report()
-        _, reason, _, _, cursors, _ = self.progress_sent or (0, "", "", False, "", None)
+        _, reason, _, _, cursors, _, _ = self.progress_sent or (0, "", "", False, "", None, False)
         return (stall.reason if stall else "") != reason or ownership.cursors.unrecorded() != cursors
 
     def describe(self, shard: Shard, heartbeat: pb.Heartbeat) -> None:
-        """Adds the load, the lag, the stall and the cursors to a heartbeat, if they have changed."""
+        """Adds the load, the lag, the stall, the cursors and a long write to a heartbeat, if they have changed."""
         stall = ownership_of(shard).report()
         load = shard.load & MASK
         idle = not load and ownership_of(shard).has_worked
         cursors = ownership_of(shard).cursors.unrecorded()
         lag_ms = ownership_of(shard).lag_ms
-        state = (load, stall.reason if stall else "", stall.detail if stall else "", idle, cursors, lag_ms)
+        long_write = ownership_of(shard).in_long_write()
+        state = (load, stall.reason if stall else "", stall.detail if stall else "", idle, cursors, lag_ms, long_write)
         if state == self.progress_sent:
             return
         self.progress_sent = state
@@ -84,7 +85,7 @@ class Placement:
         heartbeat.progress.add(
             dispatcher=self.dispatcher, epoch=self.epoch, rows=load, idle=idle, lag_ms=-1, stall_reason=state[1],
             stall_detail=state[2], state_age_ms=int((now() - stall.since) * 1000) if stall else 0, cursors=cursors,
-            shard_lag_ms=lag_ms,
+            shard_lag_ms=lag_ms, long_write=long_write,
         )
 
 
