@@ -1,6 +1,7 @@
 package schedbench
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -32,6 +33,8 @@ type Result struct {
 	LeastHandoffs float64
 	// Streams is the mean number of nodes of a PostgreSQL changefeed.
 	Streams float64
+	// Tenants is measured in a cluster of its own.
+	Tenants TenantResult
 }
 
 const (
@@ -55,7 +58,7 @@ func (w *world) settle() float64 {
 // Measure takes the world of a seed through a start, a shift of its hot spots, a rolling restart and a broken node.
 func Measure(seed uint64) Result {
 	w := newWorld(seed)
-	r := Result{Seed: seed, Nodes: len(w.nodes)}
+	r := Result{Seed: seed, Nodes: len(w.nodes), Tenants: measureTenants(seed)}
 	w.settle()
 	r.Violations += w.violations()
 
@@ -103,10 +106,11 @@ func (w *world) imbalance() float64 {
 	var busiest, total, weights, heaviest float64
 	for n := range w.state.Nodes() {
 		rate, _ := w.loads.Node(n.Incarnation)
-		busiest = max(busiest, float64(rate)/float64(n.Weight))
+		weight := float64(cmp.Or(n.Weight, fsm.DefaultWeight))
+		busiest = max(busiest, float64(rate)/weight)
 		total += float64(rate)
-		weights += float64(n.Weight)
-		heaviest = max(heaviest, float64(n.Weight))
+		weights += weight
+		heaviest = max(heaviest, weight)
 	}
 	largest := float64(slices.Max(slices.Collect(maps.Values(w.loads.rates))))
 	return busiest / max(total/weights, largest/heaviest)

@@ -59,11 +59,15 @@ func (rs Results) Check() error {
 	}
 	for _, r := range rs {
 		restless := r.Handoffs > maxHandoffs || r.HandoffsToBalance > maxHandoffsToBalance
-		if r.SteadyMoves+r.Violations+r.Stranded > 0 || r.Interruptions > 1 || restless {
+		if r.SteadyMoves+r.Violations+r.Stranded > 0 || r.Interruptions > 1 || restless || r.Tenants.missesTarget() {
 			errs = append(errs, fmt.Errorf("a world misses a target: %+v", r))
 		}
 	}
 	return errors.Join(errs...)
+}
+
+func (r TenantResult) missesTarget() bool {
+	return r.Imbalance > maxImbalance || r.TrickleMoves+r.Aborted+r.Bystanders > 0
 }
 
 // figure is one row of the report.
@@ -95,6 +99,10 @@ func figures() []figure {
 		{"lower bound of those handoffs (*)", spread(func(r Result) float64 { return r.LeastHandoffs })},
 		{"handoffs per dispatcher until balance is restored (*)", spread(func(r Result) float64 { return r.HandoffsToBalance })},
 		{"nodes per PostgreSQL changefeed (*)", spread(func(r Result) float64 { return r.Streams })},
+		{"tenants: busiest worker against the lower bound (*)", spread(func(r Result) float64 { return r.Tenants.Imbalance })},
+		{"tenants: moves under a trickle of load (*)", spread(func(r Result) float64 { return float64(r.Tenants.TrickleMoves) })},
+		{"tenants: long transactions that a new worker aborts (*)", spread(func(r Result) float64 { return float64(r.Tenants.Aborted) })},
+		{"tenants: healthy shards in a slow shard's late crashes (*)", spread(func(r Result) float64 { return float64(r.Tenants.Bystanders) })},
 	}
 }
 

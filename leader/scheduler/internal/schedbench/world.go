@@ -33,6 +33,9 @@ type world struct {
 	rejected int
 	// interruptedMS lists when a running dispatcher was moved to the broken node.
 	interruptedMS []uint64
+	// longWrites has the shards that are in a long transaction, and aborted counts their moves.
+	longWrites map[fsm.DispatcherID]bool
+	aborted    int
 }
 
 // newWorld draws the number of nodes log-uniformly. Half of the worlds have mixed weights, and a third have zones.
@@ -145,6 +148,9 @@ func (w *world) propose(p fsm.Proposal) {
 	if req, ok := p.Command.(*fsm.AdmitOperator); ok && req.Op == fsm.OpMove {
 		w.moves++
 		w.movedMS = w.nowMS()
+		if w.longWrites[req.Dispatcher] {
+			w.aborted++
+		}
 		if req.To == w.broken {
 			w.interruptedMS = append(w.interruptedMS, w.nowMS())
 		}
@@ -155,7 +161,8 @@ func (w *world) propose(p fsm.Proposal) {
 func (w *world) plan(view *fsm.View) []fsm.Proposal {
 	plan := scheduler.Make(scheduler.Input{
 		View: view, Limits: scheduler.DefaultLimits(), From: w.cursor, Loads: w.loads, Packed: fromPostgres,
-		Supports: func(fsm.Incarnation, fsm.Changefeed) bool { return true },
+		Supports:    func(fsm.Incarnation, fsm.Changefeed) bool { return true },
+		InLongWrite: func(row fsm.Dispatcher) bool { return w.longWrites[row.ID] },
 	})
 	w.cursor = plan.Next
 	return plan.Proposals
