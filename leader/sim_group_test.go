@@ -34,6 +34,7 @@ func (w *simWorld) requestForGroup() {
 	case w.faults.over || w.oneIn(2):
 		w.request(&fsm.ResumeGroup{Name: w.group(), Failed: true})
 		w.request(&fsm.ResumeGroup{Name: w.group()})
+		w.request(&fsm.ResumeGroup{Name: w.group(), Failed: true})
 	case w.oneIn(4):
 		w.request(&fsm.PauseGroup{Name: w.group()})
 	default:
