@@ -183,6 +183,11 @@ describe("the shards in the console", { skip }, () => {
     const chart = page.getByRole("img", { name: /^Lag over time/ });
     await chart.waitFor();
 
+    await visit("shard?group=lagging&name=1");
+    await region("State").getByText("Load per second").waitFor();
+    const { stdout } = await cluster.cli("group", "shards", "lagging", "--busiest");
+    assert.match(stdout, /LOAD\/S +TOTAL LOAD.*\n1 .* [1-9]\d* +[1-9]\d* +SHARD_LAGGING/);
+
     await visit("map?changefeed=lagging&view=list");
     await page.getByRole("row", { name: /lagging 1 .* lagging/ }).waitFor();
 
@@ -194,7 +199,9 @@ describe("the shards in the console", { skip }, () => {
   });
 
   it("speaks neither of changefeeds nor of dispatchers", async () => {
-    await cluster.cli("group", "drain", "billing", "a");
+    await visit("node?name=billing/a");
+    await prepare(header(), "Drain");
+    assert.match(await confirm("Drain"), /No other worker can take over/);
     const { operators } = await call(cluster.url, "Operators/ListOperators", {
       changefeed: "billing",
       state: "OPERATOR_STATE_FINISHED",
