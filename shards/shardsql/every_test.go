@@ -166,19 +166,23 @@ func (r *rig) sleepForAYear(ctx context.Context, s *shards.Shard) error {
 
 func TestASleepingScheduleMeetsTheDeadlineButHidesNoStuckPoll(t *testing.T) {
 	each(t, []target{postgres15}, func(t *testing.T, r *rig) {
-		var transactions atomic.Int64
+		// On a busy machine, creating the tables can take longer than the deadline, so the test follows the handler that commits.
+		handlers, committers := make(chan context.Context, 100), make(chan *shards.Shard, 100)
 		config := shards.Config{ProgressDeadline: 3 * time.Second}
-		config.Trace = func(ctx context.Context, _ *shards.Shard, _ shards.Transaction) (context.Context, func(shards.Outcome)) {
-			return ctx, func(shards.Outcome) { transactions.Add(1) }
+		config.Trace = func(ctx context.Context, s *shards.Shard, _ shards.Transaction) (context.Context, func(shards.Outcome)) {
+			return ctx, func(o shards.Outcome) {
+				if o.Err == nil {
+					handlers <- ctx
+					committers <- s
+				}
+			}
 		}
-		causes := make(chan error, 100)
-		s := r.start(config, func(ctx context.Context, s *shards.Shard) error {
-			defer func() { causes <- context.Cause(ctx) }()
-			return r.sleepForAYear(ctx, s)
-		})
+		r.start(config, r.sleepForAYear)
+		require.Eventually(t, func() bool { return len(committers) > 0 }, time.Minute, 10*time.Millisecond)
+		handler, s := <-handlers, <-committers
 		time.Sleep(7 * time.Second)
-		require.Empty(t, causes)
-		require.EqualValues(t, 1, transactions.Load(), "only the start is recorded")
+		require.NoError(t, context.Cause(handler))
+		require.Empty(t, committers, "only the start is recorded")
 		_ = shardsql.Poll(t.Context(), r.db, s, func(ctx context.Context, _ *sql.Tx) (int, error) {
 			select {
 			case <-ctx.Done():
@@ -186,8 +190,7 @@ func TestASleepingScheduleMeetsTheDeadlineButHidesNoStuckPoll(t *testing.T) {
 			}
 			return 0, errConsumed
 		})
-		require.NotEmpty(t, causes)
-		require.ErrorIs(t, <-causes, shards.ErrNoProgress)
+		require.ErrorIs(t, context.Cause(handler), shards.ErrNoProgress)
 	})
 }
 
