@@ -45,7 +45,10 @@ class Fenced(NotOwner):
 
 
 class Fatal(Exception):
-    """A handler raises this if no retry and no other worker can help. The shard is parked until `weir group resume GROUP SHARD`."""
+    """A handler raises this if no retry and no other worker can help.
+
+    The shard is parked until `weir group resume GROUP SHARD`.
+    """
 
 
 def leaves(error: BaseException) -> list[BaseException]:

@@ -174,7 +174,8 @@ class Consumer:
         return restore.park(
             link, "SHARD_CURSOR_LOST",
             f'the shard has used the cursor "{self._name}", which the database no longer has; restore the table '
-            f"{TABLE}, or wait for a restore that is under way, and then run `weir group resume {link.shard.group} --failed`. "
+            f"{TABLE}, or wait for a restore that is under way, and then run "
+            f"`weir group resume {link.shard.group} --failed`. "
             "To handle all events again on purpose, rename the cursor before that, or apply the output of "
             "`weir sql ddl`, grant access again, and run: "
             + link.expand(statement, **self._values(link, -1, [ANY_ORIGIN])),
