@@ -207,6 +207,7 @@ func (d *demo) create(ctx context.Context) error {
 	_, err := d.api.CreateChangefeed(ctx, &weirv1.CreateChangefeedRequest{
 		Name: feedName, Source: wal2json.Scheme + ":" + d.growing + "?follow=true", Sink: sqlite.Scheme + ":" + d.replica + "?ledger=true",
 		SinkFenced: true, Start: show.FromPosition(d.feed.start()), Tables: tables, SyncPointEvery: syncEvery,
+		Patterns: &weirv1.TablePatterns{Include: []string{feedSchema + ".*"}}, // the log creates further tables
 	})
 	return err
 }
