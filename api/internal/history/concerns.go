@@ -42,16 +42,12 @@ type concernTracker struct {
 }
 
 // update takes the concerns at nowMS. The previous observation was at previousMS.
-func (t *concernTracker) update(s *store, view *fsm.View, current []*weirv1.Concern, previousMS, nowMS int64) []*event {
-	meta, latest := view.Meta(), s.snapshot()[concernStream].latest
+func (t *concernTracker) update(s *store, meta fsm.Meta, current []*weirv1.Concern, previousMS, nowMS int64) []*event {
+	latest := s.snapshot()[concernStream].latest
 	if t.term != meta.Term {
 		t.term, t.open = meta.Term, decodeConcerns(latest)
 	}
 	for _, c := range t.open {
-		if isHiddenByPause(view, c.Concern) {
-			c.patience, c.missingMS = endedAfter, 0
-			continue
-		}
 		c.patience--
 		c.missingMS = cmp.Or(c.missingMS, nowMS)
 	}

@@ -169,7 +169,7 @@ func (r *Recorder) observe(ctx context.Context) {
 	}
 	nowMS := r.host.Wall()
 	r.store.addSamples(nowMS-spanMS, spanMS, samples)
-	r.submit(concernLane, r.concerns.update(r.store, view, concerns, nowMS-spanMS, nowMS)...)
+	r.submit(concernLane, r.concerns.update(r.store, view.Meta(), concerns, nowMS-spanMS, nowMS)...)
 }
 
 // checkContact records an outage while it lasts, when no leader can. An election does not span two rounds.

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 )
 
@@ -82,19 +81,4 @@ func (r *Recorder) StopRequest(group string, index uint64) (cause fsm.StopCause)
 		cause = found
 	}
 	return cause
-}
-
-// isHiddenByPause reports whether a concern still holds, although its group is paused and so reports nothing but that. A pause ends the
-// other problems of shards, which no longer run.
-func isHiddenByPause(view *fsm.View, c *weirv1.Concern) bool {
-	group, _ := view.Group(c.GetGroup())
-	if c.GetReason() != fsm.ShardParked.String() || group.Status != fsm.ChangefeedIsPaused {
-		return false
-	}
-	for shard := range view.Tables(group.ID) {
-		if shard.IsParked() && !shard.IsParkedOnRequest() {
-			return true
-		}
-	}
-	return false
 }

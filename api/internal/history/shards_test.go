@@ -6,7 +6,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 )
 
@@ -63,26 +62,4 @@ func TestAnEventKeepsABoundedListOfShards(t *testing.T) {
 	require.Len(t, boundShards(make([]string, 10_000)), maxShards)
 	long := strings.Repeat("x", maxShardBytes/2)
 	require.Len(t, boundShards([]string{long, long, long}), 2)
-}
-
-func TestAPauseDoesNotEndTheConcernOfAParkedShard(t *testing.T) {
-	r := newRig(t)
-	r.apply(&fsm.CreateGroup{Name: "g", Shards: []string{"acme"}})
-	inc := r.apply(&fsm.RegisterNode{Node: "g/a", Group: "g", LeaseMS: 3000, ClockClass: 1, Protocol: 1}).Incarnation
-	r.apply(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: 1, To: "g/a"})
-	row, _ := r.state.Dispatcher(1)
-	r.apply(&fsm.ReportPlacements{Node: "g/a", Incarnation: inc, Reports: []fsm.PlacementReport{
-		{PlacementPosition: fsm.PlacementPosition{Dispatcher: 1, Epoch: row.Epoch}, What: fsm.ReportStartFailed, Reason: "FATAL", Fatal: true},
-	}})
-	r.current = []*weirv1.Concern{{Reason: fsm.ShardParked.String(), Subject: "group g", Group: "g", Summary: "A shard is parked."}}
-	r.rounds(1)
-
-	r.apply(&fsm.PauseGroup{Name: "g"})
-	r.current = nil
-	r.rounds(2 * endedAfter)
-	require.Empty(t, r.events(kindResolved))
-
-	r.apply(&fsm.ResumeGroup{Name: "g", Shards: []string{"acme"}})
-	r.rounds(endedAfter)
-	require.Len(t, r.events(kindResolved), 1)
 }
