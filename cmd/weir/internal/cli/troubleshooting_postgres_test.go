@@ -64,7 +64,7 @@ func TestReferenceOfTroubleshootingWithPostgreSQL(t *testing.T) {
 			require.NoError(s.t, err)
 			_, err = blocker.Exec("SELECT 1 FROM weir_shard_fence FOR UPDATE")
 			require.NoError(s.t, err)
-			s.must("group resume orders --failed")
+			s.must("group resume orders")
 		},
 	}
 	for _, code := range serverIncidents {
