@@ -207,7 +207,7 @@ func (b *Barrier) code(c *wire.Coder) {
 		c.Uint64(&b.EndedMS)
 		wire.Uint32(c, &b.Arrived)
 		c.Bool(&b.Canceling)
-	})
+	}, func(c *wire.Coder) { c.Bool(&b.Repeated) })
 }
 
 func (r *Request) code(c *wire.Coder) {

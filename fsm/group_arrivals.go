@@ -105,7 +105,7 @@ func (d *data) answerShard(group *Changefeed, row Dispatcher, r *checkedReport, 
 		return BarrierForget
 	case b.Status == BarrierEnded:
 		return b.finalAnswer()
-	case r.What == BarrierReportWritten:
+	case r.What == BarrierReportWritten || r.What == BarrierReportNotBegun:
 		return d.answerHolder(row, r.BarrierReport)
 	case r.What != BarrierReportWaiting || !IsArrivalValue(value):
 		return Malformed
@@ -151,7 +151,13 @@ func (s *State) recordShardReport(group Changefeed, row Dispatcher, r *BarrierRe
 		return
 	}
 	b, _ := s.Barrier(r.Key)
-	if r.What == BarrierReportWritten {
+	if r.What == BarrierReportNotBegun {
+		// The holder's store says that a forgotten barrier of this name has committed the action. The shards may pass, but no client
+		// must take these values for the ones that were committed.
+		b.Repeated = true
+		s.dropArrivals(b.Key)
+	}
+	if r.What != BarrierReportWaiting {
 		s.completeGroupBarrier(b, x)
 		return
 	}

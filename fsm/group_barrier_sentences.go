@@ -12,7 +12,7 @@ func groupBarrierSentences() map[Reason]func(Facts) explanation {
 			}
 			return says("worker %s does not support barriers", f.Node).
 				because("services and weir run have none, and neither has an older library").
-				next("upgrade the worker's library, or restart the worker if it joined before the cluster had feature level 8")
+				next("use shards.Run or the Python package in a current version; restart a worker that joined before the cluster had feature level 8")
 		},
 		BarrierBegun: func(f Facts) explanation {
 			return says("the action of barrier %s of group %s has begun, and may commit", f.BarrierName(), f.Changefeed).

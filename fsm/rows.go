@@ -313,6 +313,8 @@ type Barrier struct {
 	Arrived uint32
 	// Canceling means that the barrier ends as void when its permission does.
 	Canceling bool
+	// Repeated means that an earlier barrier of the same name had committed the action.
+	Repeated bool
 }
 
 // Request is a verdict that is retained to deduplicate retries.

@@ -51,7 +51,7 @@ func (c *Client) FollowBarrier(ctx context.Context, b *weirv1.GroupBarrier, prog
 			Group: b.GetGroup(), Name: b.GetName(), Number: b.GetNumber(), WaitMs: waitStepMS,
 		})
 		if latest := resp.GetBarrier(); latest != nil {
-			latest.EndedBeforeRequest, b = b.GetEndedBeforeRequest(), latest
+			latest.EndedBeforeRequest, b = b.GetEndedBeforeRequest() || latest.GetEndedBeforeRequest(), latest
 		}
 		if err == nil && b.GetEndedAt() == 0 && progress != nil {
 			progress(b)
@@ -89,7 +89,7 @@ func barrierError(b *weirv1.GroupBarrier) error {
 	case b.GetArrivalsStatus() == weirv1.ArrivalsStatus_ARRIVALS_STATUS_WITHHELD:
 		return e.saying(m.Because("only the group's operators and workers are shown them").Next("use an operator's certificate"))
 	default:
-		return e.saying(m.Because("only a group's last %d barriers keep theirs", fsm.KeptArrivals).
+		return e.saying(m.Because("its name was used earlier, and only a group's last %d barriers keep theirs", fsm.KeptArrivals).
 			Next("for current values, request a barrier with another name"))
 	}
 }

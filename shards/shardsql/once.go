@@ -12,7 +12,8 @@ import (
 
 // Once is [Do] for the action of a barrier, and commits fn's work exactly once, however often and on whichever shards the action runs. It
 // records the group and the barrier's name in the same transaction. If the database has that record, Once returns nil without calling fn.
-// The record outlives the cluster's memory of the barrier, so never use a name for two different barriers.
+// The record outlives the cluster's memory of the barrier, so a client that repeats a forgotten name is told that the barrier had
+// already ended, and gets no values.
 //
 // Call it from [shards.Config.OnBarrier], with that function's arguments, and at most once for each database. Return its error, also
 // [ErrCommitUnknown]: the action is then called again, and finds out from the record whether the transaction has committed.
@@ -37,8 +38,11 @@ func (p *Pool[T]) Once(ctx context.Context, s *shards.Shard, b shards.Barrier, f
 		return err
 	}
 	return p.transact(ctx, c, label{kind: "once", name: b.Name}, func(ctx context.Context, tx T) error {
-		isNew, err := c.claim.owner.Load().RecordBarrier(ctx, p.adapt(tx, nil), action.Name, action.Attempt)
-		if !isNew {
+		record, err := c.claim.owner.Load().RecordBarrier(ctx, p.adapt(tx, nil), action.Name, action.Instance, action.Attempt)
+		if err == nil && record == sqlfence.RecordOfNamesake {
+			action.HasNamesake.Store(true)
+		}
+		if err != nil || record != sqlfence.RecordNew {
 			return err
 		}
 		return fn(ctx, tx)

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/internal/worker"
 	"github.com/weir-project/weir/shards/shardsql"
@@ -96,6 +97,37 @@ func TestOncePassesTheGateOfARepeatedAction(t *testing.T) {
 			return nil
 		}))
 		require.Equal(t, 2, attempts)
+		require.Equal(t, 1, r.writes())
+	})
+}
+
+// The trial by a new user found that such a barrier completed with values that were never committed.
+func TestANameThatOnlyTheDatabaseRemembersGetsNoValues(t *testing.T) {
+	each(t, []target{sqliteFile, postgres15, mariadb}, func(t *testing.T, r *rig) {
+		config := r.Config(shards.Config{Group: "g", Count: 1, Logger: hclog.NewNullLogger()})
+		request := func() (*weirv1.GroupBarrier, error) {
+			attempts := 0
+			config.OnBarrier = func(ctx context.Context, s *shards.Shard, b shards.Barrier) error {
+				assert.NoError(t, writeOnce(ctx, r.db, s, b.Name))
+				if attempts++; attempts == 1 { // the second attempt finds a record either way
+					return shardsql.ErrCommitUnknown
+				}
+				return nil
+			}
+			w := r.Start(config, func(ctx context.Context, s *shards.Shard) error {
+				return shardsql.Poll(ctx, r.db, s, func(context.Context, *sql.Tx) (int, error) { return 0, nil })
+			})
+			defer func() { require.NoError(t, w.Stop()) }()
+			r.Owner("g", "0")
+			return r.Client().RequestBarrier(t.Context(), "g", "day")
+		}
+		_, err := request()
+		require.NoError(t, err)
+		r.removeGroup()
+		b, err := request()
+		require.ErrorContains(t, err, "its name was used earlier")
+		require.True(t, b.GetEndedBeforeRequest())
+		require.Empty(t, b.GetArrivals())
 		require.Equal(t, 1, r.writes())
 	})
 }

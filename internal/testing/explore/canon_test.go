@@ -79,7 +79,7 @@ func TestEveryFieldOfEveryRowIsDecidedOn(t *testing.T) {
 			"Writer": taken, "WriterEpoch": number, "WriterIncarnation": number, "NotBegun": taken, "Unknown": taken, "OpenedAt": when,
 			"GrantedAt": when, "WrittenAt": when, "EndedAt": when, "OpenedMS": when, "OpenedBy": taken, "DeadlineMS": when,
 			"StuckAt": taken, "Notes": shown, "Seq": number, "Name": follows, "By": shown, "BegunAt": when, "GrantedMS": when, "EndedMS": when,
-			"Arrived": follows, "Canceling": taken,
+			"Arrived": follows, "Canceling": taken, "Repeated": follows,
 		}},
 	} {
 		typ := reflect.TypeOf(c.row)

@@ -71,6 +71,16 @@ def test_the_record_outlasts_a_rollback_of_sqlalchemy_and_django_finds_it(store,
 
 
 @on_sqlite
+def test_once_tells_an_earlier_attempt_from_an_earlier_barrier_of_that_name(store):
+    shard, found = store.shard(1), []
+    for instance in 7, 7, 8:
+        barrier = attempt(shard, "b")
+        barrier._record.instance = instance
+        store.db.once(shard, barrier, lambda tx: None)
+        found.append(barrier._record.has_namesake)
+    assert found == [False, False, True]
+
+
 def test_a_poll_arrives_and_a_repeated_action_commits_once(weir_cluster, store):
     errors = []
 

@@ -22,21 +22,32 @@ func (o *Owner) PrepareRecords(ctx context.Context, conn *sql.Conn) error {
 	})
 }
 
-// RecordBarrier returns false if an earlier attempt of the action has committed the record. It notes the attempt in the record either way,
-// because only the database can tell that two pools of one attempt lead to it.
-func (o *Owner) RecordBarrier(ctx context.Context, tx Tx, name string, attempt int64) (isNew bool, err error) {
-	more := values{"barrier": o.Dialect.literal(name), "attempt": strconv.FormatInt(attempt, 10)}
+// Record says who has committed the record of a barrier's name.
+type Record uint8
+
+// The results of RecordBarrier.
+const (
+	RecordNew        Record = iota + 1 // nobody: this transaction has inserted it
+	RecordOfAttempt                    // an earlier attempt of the same action
+	RecordOfNamesake                   // an earlier barrier of that name, with arrivals of its own
+)
+
+// RecordBarrier inserts the record unless it exists. It notes the attempt in the record either way, because only the database can tell
+// that two pools of one attempt lead to it.
+func (o *Owner) RecordBarrier(ctx context.Context, tx Tx, name string, instance, attempt int64) (Record, error) {
+	more := values{"barrier": o.Dialect.literal(name), "instance": strconv.FormatInt(instance, 10), "attempt": strconv.FormatInt(attempt, 10)}
 	insert := barrierInsert + " ON CONFLICT DO NOTHING"
 	if o.Dialect == MySQL { // ON DUPLICATE KEY UPDATE counts an unchanged row if the client has set CLIENT_FOUND_ROWS
 		insert, more["ignore"] = barrierInsert, "IGNORE "
 	}
-	rows, err := tx.Exec(ctx, o.expand(insert, more))
-	if err != nil || rows == 1 {
-		return err == nil, err
+	for _, step := range []struct {
+		statement string
+		means     Record
+	}{{insert, RecordNew}, {barrierMark + " AND last_sequence = ${instance}", RecordOfAttempt}, {barrierMark, RecordOfNamesake}} {
+		if rows, err := tx.Exec(ctx, o.expand(step.statement, more)); err != nil || rows == 1 {
+			return step.means, err
+		}
 	}
-	if rows, err = tx.Exec(ctx, o.expand(barrierMark, more)); err == nil && rows == 0 {
-		err = fmt.Errorf("%w: the action of barrier %q has already called Once for this database, so a second function would never run; "+
-			"put all writes into one call", ErrOnceMisused, name)
-	}
-	return false, err
+	return 0, fmt.Errorf("%w: the action of barrier %q has already called Once for this database, so a second function would never run; "+
+		"put all writes into one call", ErrOnceMisused, name)
 }

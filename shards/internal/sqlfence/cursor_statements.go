@@ -46,7 +46,7 @@ WHERE group_name = ${group} AND cursor_name = ${cursor} AND shard_count = ${coun
 // These statements record a barrier whose action has committed. The same page has them.
 const (
 	barrierInsert = `INSERT ${ignore}INTO weir_shard_cursor (group_name, cursor_name, shard_count, shard, last_sequence, last_id)
-VALUES (${group}, ':barrier', -2, ${barrier}, 0, ${attempt})`
+VALUES (${group}, ':barrier', -2, ${barrier}, ${instance}, ${attempt})`
 
 	barrierMark = `UPDATE weir_shard_cursor SET last_id = ${attempt}
 WHERE group_name = ${group} AND cursor_name = ':barrier' AND shard_count = -2 AND shard = ${barrier} AND last_id <> ${attempt}`

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"runtime/debug"
 	"sync/atomic"
@@ -51,6 +52,19 @@ type Action struct {
 	Shard *Shard
 	// Attempt tells this attempt from all others, also those of other workers.
 	Attempt int64
+	// Instance tells the barrier from others of its name.
+	Instance int64
+	// HasNamesake is set if the action was skipped, because one of those others has committed it.
+	HasNamesake atomic.Bool
+}
+
+// instanceOf needs more than the barrier's number, which begins again in a new or restored group. Tokens never do.
+func instanceOf(order *fsm.BarrierOrder) int64 {
+	var newest fsm.Epoch
+	for i := range order.Arrivals {
+		newest = max(newest, order.Arrivals[i].Epoch)
+	}
+	return int64((uint64(newest) + order.Key.At.TS*1_000_003) & math.MaxInt64)
 }
 
 type actionKey struct{}
@@ -309,9 +323,11 @@ func (s *Shard) act(m *meeting, order *fsm.BarrierOrder) {
 	defer s.ClearStall(m)
 	since := s.worker.Node.Elapsed()
 	for delay := 100 * time.Millisecond; s.Check() == nil; delay = min(2*delay, maxActionDelay) {
-		err := s.callAction(&Action{Name: m.Name, Arrivals: order.Arrivals, Shard: s, Attempt: rand.Int64()}) //nolint:gosec // it is no secret
+		action := &Action{Name: m.Name, Arrivals: order.Arrivals, Shard: s, Instance: instanceOf(order)}
+		action.Attempt = rand.Int64() //nolint:gosec // it is no secret
+		err := s.callAction(action)
 		if err == nil {
-			s.arrival.barriers.reportWritten(m, order)
+			s.arrival.barriers.reportWritten(m, order, action.HasNamesake.Load())
 			s.awaitEnd(m)
 			return
 		}

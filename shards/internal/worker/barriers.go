@@ -205,10 +205,14 @@ func (b *barriers) leave(pair session.Pair) {
 }
 
 // reportWritten takes the incarnation's lock.
-func (b *barriers) reportWritten(m *meeting, o *fsm.BarrierOrder) {
+func (b *barriers) reportWritten(m *meeting, o *fsm.BarrierOrder, hasNamesake bool) {
+	what := fsm.BarrierReportWritten
+	if hasNamesake {
+		what = fsm.BarrierReportNotBegun
+	}
 	b.inc.Lock()
 	defer b.inc.Unlock()
-	m.written, m.reportAt = &fsm.BarrierReport{Key: m.Key, What: fsm.BarrierReportWritten, Pairs: o.Pairs, Permission: o.Permission}, 0
+	m.written, m.reportAt = &fsm.BarrierReport{Key: m.Key, What: what, Pairs: o.Pairs, Permission: o.Permission}, 0
 	b.inc.Wake()
 }
 
@@ -341,7 +345,7 @@ func (b *barriers) handleAnswer(sent *sentReport, pair session.Pair, answer fsm.
 		}
 	case hasEnded || answer == fsm.BarrierForget:
 		b.end(m, answer != fsm.BarrierPass)
-	case sent.report.What == fsm.BarrierReportWritten:
+	case sent.report.What != fsm.BarrierReportWaiting:
 		if answer != fsm.ReportCounted { // the placement has ended, and another runs the action
 			m.written = nil
 		}

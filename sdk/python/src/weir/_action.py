@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import Any
 
-from weir._arrival import Arrival, Barrier, at_barrier
+from weir._arrival import Arrival, Barrier, Record, at_barrier
 from weir._barriers import Meeting, pair_of
 from weir._calls import Call, Caller, is_async
 from weir._lease import now
@@ -30,6 +30,7 @@ class Action:
         self._participant = participant_of(shard)
         self._meeting: Meeting | None = None  # until its action has succeeded
         self._order = BarrierOrder()
+        self._record = Record(0)
         self._is_cancelled = False
         self._has_succeeded = False
         self._since = self._retry_at = self._delay = 0.0
@@ -64,7 +65,10 @@ class Action:
             self._since, self._retry_at, self._delay = now(), 0.0, MIN_DELAY
 
     def _start(self, function: Callable[[Shard, Barrier], Any], name: str) -> None:
-        barrier = Barrier(name, tuple(Arrival(a.shard, a.count, a.value) for a in self._order.arrivals))
+        arrivals = self._order.arrivals
+        # The barrier's number begins again in a new or restored group. Tokens never do.
+        self._record = Record((max((a.token for a in arrivals), default=0) + self._order.key.at.ts * 1_000_003) % 2**63)
+        barrier = Barrier(name, tuple(Arrival(a.shard, a.count, a.value) for a in arrivals), self._record)
 
         def in_thread(shard: Shard) -> object:
             at_barrier.set(True)
@@ -88,7 +92,7 @@ class Action:
         self._participant.signal.notify()
         meeting = self._meeting
         if meeting and self._has_succeeded and call.error is None:
-            self._participant.barriers.report_written(meeting, self._order)
+            self._participant.barriers.report_written(meeting, self._order, self._record.has_namesake)
             self._meeting = None
             self._ownership.clear_stall(self)
         elif meeting and self._may_run():

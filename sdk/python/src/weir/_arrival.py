@@ -56,6 +56,17 @@ class Barrier:
     arrivals: tuple[Arrival, ...]
     """One for each shard. They are the same in every attempt of the action, even if shards have moved or split."""
     _attempt: int = field(default_factory=lambda: secrets.randbits(63), init=False, repr=False, compare=False)
+    _record: "Record" = field(default_factory=lambda: Record(0), repr=False, compare=False)
+
+
+@dataclass
+class Record:
+    """What `once` needs to know of a barrier, and what it has found out."""
+
+    instance: int
+    """Tells the barrier from others of its name."""
+    has_namesake: bool = False
+    """The action was skipped, because one of those others has committed it."""
 
 
 def check_name(name: str) -> None:

@@ -157,10 +157,11 @@ class Barriers:
             meeting.report_at = 0.0
             self._wake()
 
-    def report_written(self, meeting: Meeting, order: pb.BarrierOrder) -> None:
+    def report_written(self, meeting: Meeting, order: pb.BarrierOrder, has_namesake: bool) -> None:
+        what = pb.BARRIER_SAID_NOT_BEGUN if has_namesake else pb.BARRIER_SAID_WRITTEN
         with self._lock:
             meeting.written = pb.BarrierReport(
-                key=meeting.key, what=pb.BARRIER_SAID_WRITTEN, pairs=order.pairs, permission=order.permission,
+                key=meeting.key, what=what, pairs=order.pairs, permission=order.permission,
             )
             meeting.report_at = 0.0
 
@@ -228,7 +229,7 @@ class Barriers:
     def _answer_meeting(self, meeting: Meeting, report: pb.BarrierReport, pair: Pair, answer: int) -> None:
         if answer in (pb.REPORT_ANSWER_PASS, pb.REPORT_ANSWER_CANCELED, pb.REPORT_ANSWER_FORGET):
             self._end(meeting, canceled=answer != pb.REPORT_ANSWER_PASS)
-        elif report.what == pb.BARRIER_SAID_WRITTEN:
+        elif report.what != pb.BARRIER_SAID_WAITING:
             if answer != pb.REPORT_ANSWER_COUNTED and meeting.written is report:  # another placement runs the action
                 meeting.written = None
         elif answer == pb.REPORT_ANSWER_RETRY:

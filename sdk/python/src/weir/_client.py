@@ -38,9 +38,10 @@ def _result(barrier: pb.GroupBarrier) -> Barrier:
         begun = "; check whether its action, which had begun, has committed" if barrier.begun else ""
         raise BarrierCanceled.of(barrier.name, barrier.cancel_cause + begun)
     if barrier.arrivals_status != pb.ARRIVALS_STATUS_COMPLETE:
-        remedy = "only a group's last few barriers keep theirs; for current values, request one with another name"
+        remedy = ("its name was used earlier, and only a group's last few barriers keep theirs; "
+                  "for current values, request one with another name")
         if barrier.arrivals_status == pb.ARRIVALS_STATUS_WITHHELD:
-            remedy = "only a caller who may administer the group is shown them; use an operator's certificate"
+            remedy = "only the group's operators and workers are shown them; use an operator's certificate"
         raise WeirError("BARRIER_VALUES_UNAVAILABLE",
                         f"the barrier {barrier.name!r} has completed, but its values are not available: {remedy}")
     return Barrier(barrier.name, tuple(Arrival(a.shard, a.count, a.value) for a in barrier.arrivals))

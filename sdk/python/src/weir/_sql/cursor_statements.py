@@ -124,7 +124,7 @@ WHERE concat(pid, '@', virtualtransaction) = ${writer}"""
 
 BARRIER_INSERT = """\
 INSERT ${ignore}INTO weir_shard_cursor (group_name, cursor_name, shard_count, shard, last_sequence, last_id)
-VALUES (${group}, ':barrier', -2, ${barrier}, 0, ${attempt})"""
+VALUES (${group}, ':barrier', -2, ${barrier}, ${instance}, ${attempt})"""
 
 BARRIER_MARK = """UPDATE weir_shard_cursor SET last_id = ${attempt}
 WHERE group_name = ${group} AND cursor_name = ':barrier' AND shard_count = -2 AND shard = ${barrier} \

@@ -40,12 +40,15 @@ def record(link: Link, barrier: Barrier) -> bool:
 
     It notes the attempt either way, because only the database can tell that two objects of one attempt lead to it.
     """
-    values = {"barrier": link.literal(barrier.name), "attempt": barrier._attempt}
+    values = {"barrier": link.literal(barrier.name), "instance": barrier._record.instance, "attempt": barrier._attempt}
     # ON DUPLICATE KEY UPDATE counts an unchanged row if the client has set CLIENT_FOUND_ROWS, as the ORMs do.
     ignore, ending = ("IGNORE ", "") if isinstance(link, MySQL) else ("", " ON CONFLICT DO NOTHING")
     if link.execute(sql.BARRIER_INSERT + ending, ignore=ignore, **values) == 1:
         return True
+    if link.execute(sql.BARRIER_MARK + " AND last_sequence = ${instance}", **values) == 1:
+        return False
     if link.execute(sql.BARRIER_MARK, **values) != 1:
         raise WeirError(MISUSED, f"the action of barrier {barrier.name!r} has already called once for this database, "
                         "so a second function would never run; put all writes into one call")
+    barrier._record.has_namesake = True
     return False
