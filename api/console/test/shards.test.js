@@ -173,7 +173,7 @@ describe("the shards in the console", { skip }, () => {
     await region("Results").getByRole("link", { name: "Shard tenants/acme" }).waitFor();
   });
 
-  it("shows a lag beyond its limit, and keeps the limit's place while the lag is unknown", async () => {
+  it("shows a lag beyond its limit, and draws no limit of 0 while the lag is unknown", async () => {
     stoppedLater(cluster.startPythonWorker("lag_worker.py"));
     await eventually(() => call(cluster.url, "Groups/GetGroup", { name: "lagging" }));
     await visit("group?name=lagging&range=15m");
@@ -192,8 +192,8 @@ describe("the shards in the console", { skip }, () => {
     await page.getByRole("row", { name: /lagging 1 .* lagging/ }).waitFor();
 
     await visit("group?name=lagging&range=15m");
-    await cluster.cli("group", "park", "lagging", "1");
-    await tile.getByText("not measured for shard 1 (parked)").waitFor();
+    await cluster.cli("group", "pause", "lagging");
+    await tile.getByText("the group is paused").waitFor();
     assert.match(String(await chart.getAttribute("aria-label")), /^Lag over time, peak 2 min(, limit 2 min)?$/);
     await audit(page, "shards-lag-unknown");
   });

@@ -126,7 +126,8 @@ function shards({ name: group, status }) {
 function whyLagIsUnknown({ name, status }) {
   if (leaderless()) return "only a leader knows it";
   if (status === "GROUP_STATUS_PAUSED") return "the group is paused";
-  const [first, ...others] = shardList(name).data?.rows.filter(({ lagMs }) => lagMs === undefined) ?? [];
+  const isAwaited = (/** @type {api.Shard} */ shard) => shard.lagMs === undefined && !isParkedOnRequest(shard);
+  const [first, ...others] = shardList(name).data?.rows.filter(isAwaited) ?? [];
   if (!first) return "it has not been measured yet";
   const rest = others.length > 0 ? ` and ${count(others.length)} more` : "";
   return `not measured for shard ${first.name} (${shardState(first)[1]})${rest}`;
