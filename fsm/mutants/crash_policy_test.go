@@ -40,7 +40,7 @@ func policyMutants() (all []leaseMutant) {
 		{"error-storm", errors, "row.Failures < stormFailures", "true", "TestTheRetriesOfALargeGroupAreSpreadOutOnlyDuringItsOutage"},
 		{"error-elsewhere", errors, "return row.Failures > 1", "return false", "TestAnIsolatedShardLeavesAWorkerOnWhichItKeepsFailing"},
 		{"error-untried", choose, "&& c.retried[m.name] > 0:", "&& false:", "TestAFailingShardTriesANewWorkerNext"},
-		{"error-on-probation", choose, "stranded || c.crashes.Suspect", "c.crashes.Suspect", "TestShardsThatFailOnTheOldWorkersTryOneOnProbation"},
+		{"error-on-probation", choose, "stranded || c.crashes.IgnoresProbation()", "c.crashes.IgnoresProbation()", "TestShardsThatFailOnTheOldWorkersTryOneOnProbation"},
 		{"error-goes-back", choose, "case c.streak.length == 1 &&", "case false &&", "TestAShardThatFailsAfterAMoveGoesBack"},
 		{"suspect-worker", suspects, "if len(c.live) < 2 {", "if true {", "TestASuspectStaysOneUnderANewName"},
 		{"suspect-host", suspects, "r.EndedAt < n.RegisteredAt", "false", "TestASuspectStaysOneUnderANewName"},
