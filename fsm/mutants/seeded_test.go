@@ -265,8 +265,8 @@ func nodeBugs() []seededBug {
 			mutant: mutant{
 				id: "stopped-while-it-writes", breaks: "a node reports a dispatcher as stopped on receiving the stop order",
 				file: "internal/node/noderuntime/orders.go",
-				old:  "return inc.active[pair]",
-				new:  "inc.table.End(pair, FinalReport{}.placementReport(pair, true))\n\t\t\treturn inc.active[pair]",
+				old:  "p.stopCause.Store(uint32(o.Cause))",
+				new:  "inc.table.End(pair, FinalReport{}.placementReport(pair, true))",
 			},
 			workload: everything, fault: anyFault, show: bySchedules("ledger"),
 		},

@@ -45,7 +45,7 @@ func (c *nodeList) Run(x *call.Call) error {
 			return err
 		}
 		rows := make([]show.Node, 0, len(all))
-		g := show.NewGrid("NAME", "INCARNATION", "STATUS", "LEASE", "HEARTBEAT", placementsHeading(all), "LAST TICK")
+		g := show.NewGrid("NAME", "INCARNATION", "STATUS", "LEASE", "HEARTBEAT", strings.ToUpper(placementsHeading(all)), "LAST TICK")
 		for _, n := range all {
 			row := show.NodeRow(n)
 			rows = append(rows, row)
@@ -75,11 +75,11 @@ func (c *nodeList) Run(x *call.Call) error {
 func placementsHeading(nodes []*weirv1.Node) string {
 	switch {
 	case !slices.ContainsFunc(nodes, func(n *weirv1.Node) bool { return n.GetGroup() == "" }):
-		return "SHARDS"
+		return "shards"
 	case slices.ContainsFunc(nodes, func(n *weirv1.Node) bool { return n.GetGroup() == "" && n.GetPlacements() > 0 }):
-		return "DISPATCHERS"
+		return "dispatchers"
 	default:
-		return "PLACEMENTS"
+		return "placements"
 	}
 }
 

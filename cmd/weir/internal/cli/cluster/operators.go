@@ -223,11 +223,10 @@ func (c *operatorList) Run(x *call.Call) error {
 // operatorGrid uses the words of groups if all operators are about shards.
 func operatorGrid(rows []show.Operator) *show.Grid {
 	onlyShards := !slices.ContainsFunc(rows, func(o show.Operator) bool { return !o.Shard })
-	owner, part := "DISPATCHER", "TABLE"
+	g := show.NewGrid("ID", "KIND", "DISPATCHER", "TABLE", "FROM", "TO", "BY", "SINCE", "STATE")
 	if onlyShards {
-		owner, part = "GROUP", "SHARD"
+		g = show.NewGrid("ID", "KIND", "GROUP", "SHARD", "FROM", "TO", "BY", "SINCE", "STATE")
 	}
-	g := show.NewGrid("ID", "KIND", owner, part, "FROM", "TO", "BY", "SINCE", "STATE")
 	for i := range rows {
 		row := &rows[i]
 		owner := call.Number(row.Dispatcher)
