@@ -33,10 +33,10 @@ const (
 	MaxBarrierShards = 10_000
 	// MaxBarrierTimeoutMS is the longest deadline that a client can choose.
 	MaxBarrierTimeoutMS = 24 * 3_600_000
-	// KeptGroupBarriers is the number of a group's barriers whose names and results are remembered. The newest KeptArrivals of them
-	// also keep their arrivals.
+	// KeptGroupBarriers is the number of a group's barriers whose names and results are remembered.
 	KeptGroupBarriers = 256
-	KeptArrivals      = 4
+	// KeptArrivals is the number of the newest of them that also keep their arrivals.
+	KeptArrivals = 4
 )
 
 // BarrierSupport says what a worker does at its group's barriers.

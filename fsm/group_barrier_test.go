@@ -171,9 +171,9 @@ func TestABarrierHasALimitOfShards(t *testing.T) {
 	for i := range names {
 		names[i] = fmt.Sprint(i)
 	}
-	l, group, _ := newBarrierGroup(t, &fsm.CreateGroup{Name: "g", Shards: names})
+	l, _, _ := newBarrierGroup(t, &fsm.CreateGroup{Name: "g", Shards: names})
 	l.do(&fsm.RequestBarrier{Group: "g", Name: "b"}, &fsm.ChangeShards{Group: "g", Add: []string{"one more"}})
-	group, _ = l.state.Group("g")
+	group, _ := l.state.Group("g")
 	barriers := slices.Collect(l.state.GroupBarriers(&group))
 	require.Len(t, barriers, 1)
 	require.Equal(t, fsm.BarrierVoid, barriers[0].Result)

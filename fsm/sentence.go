@@ -116,9 +116,7 @@ func prefixed(prefix, text string) string {
 func commonSentences() map[Reason]func(Facts) explanation {
 	return map[Reason]func(Facts) explanation{
 		Accepted:      func(f Facts) explanation { return explanation{summary: f.acceptedSentence()} },
-		ReportCounted: singleReport,
-		ReportInert:   singleReport,
-		ReportStale:   singleReport,
+		ReportCounted: singleReport, ReportInert: singleReport, ReportStale: singleReport,
 		ItemRefused: func(f Facts) explanation {
 			index, items := f.RejectedItem()
 			return says("item %d of %d was rejected (%s), so none was admitted", index+1, items, f.Detail).

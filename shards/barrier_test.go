@@ -306,13 +306,14 @@ func TestAHandlerThatStopsWaitingLosesItsShard(t *testing.T) {
 				once.Do(func() {
 					impatient, cancel := context.WithTimeout(ctx, 5*time.Second)
 					defer cancel()
-					assert.ErrorIs(t, s.Arrive(impatient, "found", ""), context.DeadlineExceeded)
+					checks <- s.Arrive(impatient, "found", "")
 					checks <- s.Check()
 				})
 			}
 			<-ctx.Done()
 			return nil
 		})
+		require.ErrorIs(t, <-checks, context.DeadlineExceeded)
 		require.ErrorIs(t, <-checks, shards.ErrNotOwner)
 	})
 }

@@ -108,8 +108,8 @@ func (t *trial) endBarrier() {
 	})
 }
 
-func (t *trial) awaitResult(shard, result string) {
-	if got := t.awaitCall(onArrived, shard).Get("result"); got != result {
+func (t *trial) awaitResult(result string) {
+	if got := t.awaitCall(onArrived, "0").Get("result"); got != result {
 		t.fail("the arrival has the result %q instead of %q", got, result)
 	}
 }
@@ -144,7 +144,7 @@ func checkBarrier(t *trial) {
 		return t.registrations[0].GetBarriers() == weirv1.BarrierSupport_BARRIER_SUPPORT_ACTS
 	})
 	t.passBarrier(first, second)
-	t.awaitResult("0", "completed")
+	t.awaitResult("completed")
 }
 
 func checkFound(t *trial) {
@@ -207,7 +207,7 @@ func checkCanceled(t *trial) {
 	token := t.arrived("0")
 	t.endBarrier()
 	t.orderBarrier(barrierOrder(weirv1.BarrierAction_BARRIER_ACTION_CANCEL))
-	t.awaitResult("0", "canceled")
+	t.awaitResult("canceled")
 	t.awaitWork(token)
 }
 
@@ -218,7 +218,7 @@ func checkAnswer(t *trial) {
 		t.send(closing("REPLACED"))
 		t.finalAnswer = weirv1.ReportAnswer_REPORT_ANSWER_PASS
 	})
-	t.awaitResult("0", "completed")
+	t.awaitResult("completed")
 	t.awaitWork(token)
 }
 
@@ -226,7 +226,7 @@ func checkStopAtBarrier(t *trial) {
 	token := t.arrived("0")
 	t.command(stop, token)
 	t.awaitReason(token, "")
-	t.awaitResult("0", "failed")
+	t.awaitResult("failed")
 }
 
 func (t *trial) awaitCrew(minimum uint64, tokens ...uint64) {

@@ -45,10 +45,10 @@ func TestPollArrivesAndStopsTheShardsOtherTransactions(t *testing.T) {
 			time.Sleep(200 * time.Millisecond)
 			for _, a := range b.Arrivals {
 				stored, err := tally(ctx, a.Shard)
-				assert.NoError(t, err)
-				assert.Equal(t, a.Value, stored, "shard %s has written since it arrived", a.Shard)
+				assert.Equal(t, a.Value, stored, "shard %s has written since it arrived, or the query has failed: %v", a.Shard, err)
 			}
-			assert.ErrorContains(t, shardsql.Do(ctx, db, s, func(context.Context, *sql.Tx) error { return nil }), "BARRIER_ACTION_UNRECORDED")
+			refusal := shardsql.Do(ctx, db, s, func(context.Context, *sql.Tx) error { return nil })
+			assert.Contains(t, fmt.Sprint(refusal), "BARRIER_ACTION_UNRECORDED")
 			actions <- b.Name
 			return nil
 		},

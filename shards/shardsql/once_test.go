@@ -6,6 +6,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"testing"
 	"time"
@@ -82,7 +83,8 @@ func TestOncePassesTheGateOfARepeatedAction(t *testing.T) {
 		config := r.Config(shards.Config{Group: "g", Count: 1, Logger: hclog.NewNullLogger()})
 		attempts := 0
 		config.OnBarrier = func(ctx context.Context, s *shards.Shard, b shards.Barrier) error {
-			assert.ErrorContains(t, shardsql.Tx(ctx, r.db, s, func(tx *sql.Tx) error { return insert(tx, s) }), "BARRIER_ACTION_UNRECORDED")
+			refusal := shardsql.Tx(ctx, r.db, s, func(tx *sql.Tx) error { return insert(tx, s) })
+			assert.Contains(t, fmt.Sprint(refusal), "BARRIER_ACTION_UNRECORDED")
 			assert.NoError(t, writeOnce(ctx, r.db, s, b.Name))
 			if attempts++; attempts == 1 {
 				return shardsql.ErrCommitUnknown

@@ -90,7 +90,7 @@ func (l *loop) run(ctx context.Context) error {
 		}
 		recovery = min(max(2*(l.failures.Last-began), minRecovery), maxRecovery)
 		if pause.wait(ctx) != nil {
-			return nil //nolint:nilerr // the loop is being stopped
+			return nil // the loop is being stopped
 		}
 	}
 }

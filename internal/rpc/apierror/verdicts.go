@@ -80,7 +80,7 @@ func Classify(v fsm.Verdict) (codes.Code, outcome.Class) {
 func reasonCode(r fsm.Reason) codes.Code {
 	switch r {
 	case fsm.Accepted, fsm.ReportCounted, fsm.ReportInert, fsm.BarrierPass, fsm.BarrierRetry, fsm.BarrierForget,
-		fsm.BarrierUnwritten, fsm.EarlierEventOpen, fsm.SpecMismatch, fsm.SetMismatch: // never the rejection of a command
+		fsm.BarrierUnwritten, fsm.EarlierEventOpen, fsm.SpecMismatch, fsm.SetMismatch, fsm.BarrierCanceled: // never the rejection of a command
 		return codes.OK
 	case fsm.OperatorExists, fsm.AlreadyOwned, fsm.ChangefeedExists, fsm.TableExists, fsm.NodeLive,
 		fsm.AlreadyBootstrapped, fsm.RequestIDReused, fsm.ServerExists, fsm.GroupExists:

@@ -110,6 +110,11 @@ func (p *replayer) describe(sh *shape, a action) string {
 	case nodeRevived:
 		return fmt.Sprintf("an earlier process of %s gets an ack, and resumes writing", name)
 	}
+	return p.describeStep(sh, a, name)
+}
+
+// describeStep describes what a node does with one of its placements.
+func (p *replayer) describeStep(sh *shape, a action, name string) string {
 	r := &p.now.nodes[a.a].records[a.b]
 	what := "a placement that has ended, of " + p.world.cellNames(r.cells)
 	if r.row >= 0 {

@@ -53,8 +53,8 @@ func withAction(action func(context.Context) error) func(*shards.Config) {
 	}
 }
 
-func (r *rig) groupRow(name string) (row show.Group) {
-	require.NoError(r.t, json.Unmarshal([]byte(r.must("group get -o json "+name).stdout), &row))
+func (r *rig) ordersRow() (row show.Group) {
+	require.NoError(r.t, json.Unmarshal([]byte(r.must("group get -o json orders").stdout), &row))
 	return row
 }
 
@@ -93,7 +93,7 @@ func TestABarrierPrintsItsValuesAndNeverPassesOffOldOnesAsNew(t *testing.T) {
 		assert.Contains(t, s.requireRejected("group barrier orders first", "BARRIER_VALUES_UNAVAILABLE"), "last 4 barriers")
 		assert.Equal(t, first.stdout, s.must("group barrier orders later-0 --wait-only").stdout)
 		assert.Regexp(t, `(?s)later-3 +completed +4 of 4.*first +completed`, s.must("group barriers orders").stdout)
-		assert.Equal(t, "ok", s.groupRow("orders").Health)
+		assert.Equal(t, "ok", s.ordersRow().Health)
 	})
 }
 
@@ -101,10 +101,10 @@ func TestAnOpenBarrierNamesItsMissingShards(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStage(t)
 		s.must("group barrier orders b --no-wait --deadline 1m")
-		assert.Equal(t, "no_owner", s.groupRow("orders").Barrier.Missing[0].Why)
+		assert.Equal(t, "no_owner", s.ordersRow().Barrier.Missing[0].Why)
 		s.work("w1", withoutShard2)
 		time.Sleep(3 * time.Second)
-		row := s.groupRow("orders")
+		row := s.ordersRow()
 		assert.Equal(t, []show.MissingShard{
 			{Shard: "2", Node: "orders/w1", Why: "not_arrived", Detail: "it runs on orders/w1, but its handler has not arrived"},
 		}, row.Barrier.Missing)
@@ -116,14 +116,14 @@ func TestAnOpenBarrierNamesItsMissingShards(t *testing.T) {
 		gaveUp := s.run("group barrier orders b --for 10s")
 		assert.Contains(t, gaveUp.stderr, "barrier b waits for 1 of 4 shards to arrive; the first is shard 2")
 		assert.Contains(t, gaveUp.stderr, "STILL_RUNNING")
-		assert.Equal(t, "BARRIER_WAITING", s.groupRow("orders").Concerns[0].Reason)
+		assert.Equal(t, "BARRIER_WAITING", s.ordersRow().Concerns[0].Reason)
 
 		assert.Contains(t, s.requireRejected("group barrier orders b --wait-only", "BARRIER_CANCELED"), "deadline")
-		assert.Equal(t, "BARRIER_TIMED_OUT", s.groupRow("orders").Concerns[0].Reason)
+		assert.Equal(t, "BARRIER_TIMED_OUT", s.ordersRow().Concerns[0].Reason)
 
 		s.must("group barrier orders b --no-wait")
 		assert.Contains(t, s.must("group barrier orders b --cancel").stdout, "it was canceled")
-		assert.Empty(t, s.groupRow("orders").Concerns)
+		assert.Empty(t, s.ordersRow().Concerns)
 	})
 }
 
@@ -147,7 +147,7 @@ func TestAFailingActionRequiresActionAndIsCanceledOnlyByForce(t *testing.T) {
 		s.work("w1", arriving(""), withAction(func(context.Context) error { return errRefused }))
 		s.must("group barrier orders b --no-wait")
 		s.awaitConcern("BARRIER_ACTION_FAILED")
-		row := s.groupRow("orders")
+		row := s.ordersRow()
 		require.Len(t, row.Concerns, 1)
 		assert.True(t, row.Concerns[0].NeedsAction())
 		assert.Contains(t, row.Barrier.Actor.Failure, errRefused.Error())
