@@ -150,7 +150,7 @@ func wantClass(r fsm.Reason) client.Class {
 	case fsm.Malformed:
 		return client.Invalid
 	case fsm.ReportCounted, fsm.ReportInert, fsm.BarrierPass, fsm.BarrierRetry, fsm.BarrierForget, fsm.BarrierUnwritten,
-		fsm.EarlierEventOpen, fsm.SpecMismatch, fsm.SetMismatch:
+		fsm.EarlierEventOpen, fsm.SpecMismatch, fsm.SetMismatch, fsm.BarrierCanceled:
 		return client.Fault
 	default:
 		return client.Rejected

@@ -122,7 +122,7 @@ func TestProtocolPageMatchesTheProtoFiles(t *testing.T) {
 	known := map[string]bool{
 		"NodeSession.Register": true, "NodeSession.Session": true, "NodeSession.Goodbye": true, "NodeSession.ReportExit": true,
 		"CreateGroup": true, "ListMembers": true, "CreateChangefeed": true, "CLOCK_MONOTONIC_RAW": true,
-		session.ReasonErrorsCaught: true, "SHARD_LAG_UNKNOWN": true, "NODE_TOO_OLD": true,
+		session.ReasonErrorsCaught: true, "SHARD_LAG_UNKNOWN": true, "NODE_TOO_OLD": true, "BARRIER_ACTION_FAILED": true,
 	}
 	tasks := weirv1.File_weir_v1_tasks_proto.Services().Get(0)
 	known[string(tasks.Name())] = true

@@ -114,7 +114,7 @@ func (p *replayer) describe(sh *shape, a action) string {
 }
 
 // describeStep describes what a node does with one of its placements.
-func (p *replayer) describeStep(sh *shape, a action, name string) string {
+func (p *replayer) describeStep(sh *shape, a action, name fsm.NodeName) string {
 	r := &p.now.nodes[a.a].records[a.b]
 	what := "a placement that has ended, of " + p.world.cellNames(r.cells)
 	if r.row >= 0 {
