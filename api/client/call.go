@@ -13,6 +13,7 @@ import (
 
 	"github.com/weir-project/weir/api/internal/conns"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/internal/base/advice"
 	"github.com/weir-project/weir/internal/base/dialer"
 	"github.com/weir-project/weir/internal/rpc/commands"
@@ -170,17 +171,24 @@ func (k *call) nextRound(ctx context.Context, find *search, wait *backoff) *Erro
 
 // attempt sends the request to one server.
 func (k *call) attempt(ctx context.Context, address string) *Error {
-	ctx, cancel := context.WithTimeout(ctx, k.attemptTimeout)
+	expiry := clock.Wall().Add(k.attemptTimeout)
+	try, cancel := context.WithDeadline(ctx, expiry)
 	defer cancel()
 	cc, err := k.client.conns.Get(address)
 	if err != nil {
 		return unreachable(address, err)
 	}
-	if err := conns.Ready(ctx, cc); err != nil {
+	if err := conns.Ready(try, cc); err != nil {
 		return unreachable(address, err)
 	}
 	proto.Reset(k.resp)
-	if e := k.invoke(k.client.allowRelay(ctx, cc), cc); e != nil {
+	var e *Error
+	if read, ok := k.extensibleRead(); ok {
+		e = k.invokeProbing(k.client.allowRelay(ctx, cc), cc, read, expiry)
+	} else {
+		e = k.invoke(k.client.allowRelay(try, cc), cc)
+	}
+	if e != nil {
 		return k.withRequestID(e)
 	}
 	if resp, ok := k.resp.(interface{ GetHeader() *weirv1.ResponseHeader }); ok {

@@ -37,7 +37,8 @@ type Config struct {
 	Timers clock.Timers
 	// By names the requester, for display. With mutual TLS, servers record the certificate's name instead.
 	By string
-	// Try is the timeout of one attempt at one server; default 1 s. It should be well below the call deadline.
+	// Try is the timeout of one attempt at one server; default 1 s. It should be well below the call deadline. An attempt to read
+	// continues beyond it for as long as the server responds to probes.
 	Try time.Duration
 	// OpenTry is how long opening a node session waits for one server before it also tries the next; default 200 ms.
 	OpenTry time.Duration

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/internal/scope"
@@ -33,8 +34,12 @@ func (s *Server) ListConcerns(ctx context.Context, req *weirv1.ListConcernsReque
 	if err != nil {
 		return nil, err
 	}
+	all, _, err := s.concerns(ctx, view, s.limits.Call)
+	if err != nil {
+		return nil, err
+	}
 	visible := scope.Of(ctx)
-	all := slices.DeleteFunc(s.concerns(ctx, view), func(x *weirv1.Concern) bool { return !showsConcern(visible, x) })
+	all = slices.DeleteFunc(all, func(x *weirv1.Concern) bool { return !showsConcern(visible, x) })
 	return &weirv1.ListConcernsResponse{Header: header, Concerns: all[:min(len(all), pageSize(req.GetLimit()))], Total: uint32(len(all))}, nil
 }
 
@@ -52,16 +57,25 @@ func showsConcern(visible scope.Scope, x *weirv1.Concern) bool {
 	}
 }
 
-// concerns returns all concerns, the most urgent first. It probes the other servers.
-func (s *Server) concerns(ctx context.Context, view *fsm.View) []*weirv1.Concern {
+// concerns returns all concerns, the most urgent first, and the groups that it has evaluated for them. It probes the other servers. After an
+// election, it waits for the agents for at most wait. It fails only if ctx ends.
+func (s *Server) concerns(ctx context.Context, view *fsm.View, wait time.Duration) ([]*weirv1.Concern, []*evaluatedGroup, error) {
 	c := s.newConcernList(view)
 	c.checkNodes()
+	waiting, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
 	for feed := range view.Changefeeds() {
-		h, _ := s.healthOf(ctx, view, feed)
+		h, _ := s.healthOf(waiting, view, feed)
 		c.addChangefeed(feed, &h)
 	}
+	var groups []*evaluatedGroup
 	for group := range view.Groups() {
-		c.all = append(c.all, s.renderGroup(view, group).GetConcerns()...)
+		e, err := s.evaluations.await(ctx, view, group)
+		if err != nil {
+			return nil, nil, err
+		}
+		groups = append(groups, e)
+		c.all = append(c.all, s.groupConcerns(e.view, e.group, &e.health)...)
 	}
 	c.all = append(c.all, s.missingGroupConcerns(view)...)
 	c.checkRejectedNodes()
@@ -71,7 +85,7 @@ func (s *Server) concerns(ctx context.Context, view *fsm.View) []*weirv1.Concern
 	c.checkSecondCluster()
 	c.checkDetours()
 	c.checkServers(ctx) // last, because the view grows old while a probe waits
-	return c.sorted()
+	return c.sorted(), groups, nil
 }
 
 type concernList struct {

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -27,6 +28,8 @@ import (
 // connectWait bounds a forwarded call's wait for a connection, to leave the caller time to try another server.
 const connectWait = 500 * time.Millisecond
 
+var errNewRoute = errors.New("the leader, or the route to it, has changed during the request")
+
 // relayedError is a finished status, such as the leader's response to a forwarded call. It is sent unchanged.
 type relayedError struct{ status *status.Status }
 
@@ -37,17 +40,45 @@ func (e *relayedError) GRPCStatus() *status.Status { return e.status }
 
 // forward passes a call on to the leader, with its deadline and request id, and returns the leader's response.
 func (s *Server) forward(ctx context.Context, req any, method string, route leaderRoute) (any, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
 	cc, out, err := s.dialLeader(ctx, method, route)
 	if err != nil {
 		return nil, err
 	}
-	resp := s.responseTypes[method].New().Interface()
-	if err := cc.Invoke(out, method, req, resp); err != nil {
+	_, reads := req.(query)
+	if reads {
+		go s.cancelOnNewRoute(ctx, cancel, route)
+	}
+	resp, began := s.responseTypes[method].New().Interface(), clock.Wall()
+	switch err := cc.Invoke(out, method, req, resp); {
+	case err == nil:
+		return resp, nil
+	case errors.Is(context.Cause(ctx), errNewRoute):
+		return nil, &apierror.Error{Kind: apierror.NoLeader, Text: errNewRoute.Error(), NextStep: "try again"}
+	case reads && s.leaderWasSlow(ctx, began, route) && !hasWeirErrorInfo(status.Convert(err)):
+		return nil, context.DeadlineExceeded
+	default:
 		return nil, s.forwardingError(err, req, route)
 	}
-	return resp, nil
+}
+
+// cancelOnNewRoute ends a forwarded read once this server forwards along another route. A client waits for a read while its probes
+// succeed, and those take the new route even if the old one drops all packets.
+func (s *Server) cancelOnNewRoute(ctx context.Context, cancel context.CancelCauseFunc, route leaderRoute) {
+	for clock.Sleep(ctx, clock.SystemTimers{}, connectWait) == nil {
+		now := s.routeToLeader()
+		if s.host.Leadership().Leading || now.leader != "" && (now.leader != route.leader || now.next != route.next) {
+			cancel(errNewRoute)
+		}
+	}
+}
+
+// leaderWasSlow reports whether the deadline of a forwarded call has expired although the link has responded since the call began.
+func (s *Server) leaderWasSlow(ctx context.Context, began time.Time, route leaderRoute) bool {
+	deadline, bounded := ctx.Deadline()
+	now := clock.Wall()
+	return bounded && !now.Before(deadline) && now.Sub(began) >= reach.BrokenAfter && !route.broken && s.routeToLeader() == route
 }
 
 // dialLeader returns the connection to the next server of the route, and the context in which to pass on the call of ctx. The

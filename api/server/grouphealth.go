@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"time"
@@ -19,9 +20,27 @@ type contactSource interface {
 	Contact(view *fsm.View, n *fsm.Node) (liveness.Contact, bool)
 }
 
-// GroupHealth returns the health of a group, as the API reports it. It is meant for the server's metrics.
-func (s *Server) GroupHealth(view *fsm.View, group fsm.Changefeed) grouphealth.Health {
-	return s.groupEvaluator(view, group).Evaluate()
+// evaluateGroup computes a group's health. Call it through s.evaluations.
+func (s *Server) evaluateGroup(ctx context.Context, view *fsm.View, group fsm.Changefeed) (grouphealth.Health, error) {
+	before := s.host.Leadership()
+	evaluator := s.groupEvaluator(view, group)
+	evaluator.Abandoned = func() bool { return ctx.Err() != nil }
+	h := evaluator.Evaluate()
+	if h.State == grouphealth.OK && (!before.Leading || s.host.Leadership() != before) {
+		h.State = grouphealth.Unknown
+	}
+	return h, ctx.Err()
+}
+
+// Observe returns the health of each group by name, and the concerns that ListConcerns would, from one evaluation. After an election, it
+// waits for the agents for at most wait. It is meant for the server's metrics, and fails only if ctx ends.
+func (s *Server) Observe(ctx context.Context, view *fsm.View, wait time.Duration) (map[string]grouphealth.Health, []*weirv1.Concern, error) {
+	concerns, groups, err := s.concerns(ctx, view, wait)
+	byName := make(map[string]grouphealth.Health, len(groups))
+	for _, e := range groups {
+		byName[e.group.Name] = e.health
+	}
+	return byName, concerns, err
 }
 
 func (s *Server) groupEvaluator(view *fsm.View, group fsm.Changefeed) *grouphealth.Evaluator {
@@ -52,14 +71,11 @@ func (s *Server) groupEvaluator(view *fsm.View, group fsm.Changefeed) *groupheal
 func groupSubject(group fsm.Changefeed) string { return "group " + group.Name }
 
 // renderGroup renders a group with its counts, health and concerns.
-func (s *Server) renderGroup(view *fsm.View, group fsm.Changefeed) *weirv1.Group {
-	h := s.GroupHealth(view, group)
-	out := countedGroup(view, group, &h)
+func (s *Server) renderGroup(e *evaluatedGroup) *weirv1.Group {
+	view, group, h := e.view, e.group, &e.health
+	out := countedGroup(view, group, h)
 	out.Health = string(h.State)
-	if h.State == grouphealth.OK && !s.host.Leadership().Leading {
-		out.Health = string(grouphealth.Unknown)
-	}
-	out.Concerns, out.WatchedBy, out.Unwatched = s.groupConcerns(view, group, &h), h.WatchedBy, h.Unwatched
+	out.Concerns, out.WatchedBy, out.Unwatched = s.groupConcerns(view, group, h), slices.Clone(h.WatchedBy), h.Unwatched
 	if b, open := view.OpenGroupBarrier(group.ID); open {
 		out.Barrier = s.renderGroupBarrier(view, group, b)
 	}
@@ -67,7 +83,7 @@ func (s *Server) renderGroup(view *fsm.View, group fsm.Changefeed) *weirv1.Group
 	if out.GetWatermark() > 0 {
 		out.WatermarkHolder = s.watermarkHolder(view, group)
 	}
-	render.AddWorstShards(out, &h)
+	render.AddWorstShards(out, h)
 	return out
 }
 

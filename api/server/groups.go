@@ -99,7 +99,11 @@ func (s *Server) GetGroup(ctx context.Context, req *weirv1.GetGroupRequest) (*we
 		s.noteCountMismatch(ctx, &group)
 		return &weirv1.GetGroupResponse{Header: header, Group: countedGroup(view, group, &grouphealth.Health{})}, nil
 	}
-	return &weirv1.GetGroupResponse{Header: header, Group: s.renderGroup(view, group)}, nil
+	evaluated, err := s.evaluations.await(ctx, view, group)
+	if err != nil {
+		return nil, err
+	}
+	return &weirv1.GetGroupResponse{Header: header, Group: s.renderGroup(evaluated)}, nil
 }
 
 // ListGroups implements weir.v1.
@@ -122,7 +126,11 @@ func (s *Server) ListGroups(ctx context.Context, req *weirv1.ListGroupsRequest) 
 			resp.NextPageToken = numberPage(filters, after)
 			break
 		}
-		resp.Groups = append(resp.Groups, s.renderGroup(view, group))
+		evaluated, err := s.evaluations.await(ctx, view, group)
+		if err != nil {
+			return nil, err
+		}
+		resp.Groups = append(resp.Groups, s.renderGroup(evaluated))
 		after = uint64(group.ID)
 	}
 	return resp, nil

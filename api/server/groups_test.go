@@ -26,6 +26,10 @@ type groupFixture struct {
 
 func newGroupFixture(t *testing.T) *groupFixture {
 	c, cl := seeded(t)
+	return newGroupFixtureIn(t, c, cl)
+}
+
+func newGroupFixtureIn(t *testing.T, c *apitest.Cluster, cl *client.Client) *groupFixture {
 	f := &groupFixture{Cluster: c, t: t, client: cl, before: newest(c)}
 	f.apply(&fsm.CreateGroup{Name: "g", Shards: []string{"a", "b"}})
 	f.b = c.Log.View().Meta().LastDispatcher

@@ -98,18 +98,22 @@ type groupRateSource interface {
 // historySource implements history.Source.
 type historySource struct{ server *Server }
 
-func (h historySource) Concerns(ctx context.Context, view *fsm.View) []*weirv1.Concern {
-	return h.server.concerns(ctx, view)
+func (h historySource) Observe(ctx context.Context, view *fsm.View) ([]*weirv1.Concern, []history.Sample, error) {
+	concerns, groups, err := h.server.concerns(ctx, view, h.server.limits.Call)
+	if err != nil {
+		return nil, nil, err
+	}
+	return concerns, h.samples(ctx, view, groups), nil
 }
 
-func (h historySource) Samples(ctx context.Context, view *fsm.View) (samples []history.Sample) {
+func (h historySource) samples(ctx context.Context, view *fsm.View, groups []*evaluatedGroup) (samples []history.Sample) {
 	for feed := range view.Changefeeds() {
 		if health := h.server.healthToProto(ctx, view, feed); health != nil {
 			samples = append(samples, changefeedSample(feed.Name, health))
 		}
 	}
-	for group := range view.Groups() {
-		counts, sample := h.server.renderGroup(view, group), history.Sample{Name: group.Name}
+	for _, e := range groups {
+		counts, sample := h.server.renderGroup(e), history.Sample{Name: e.group.Name}
 		sample.Set(history.Shards, float64(counts.GetShards()))
 		sample.Set(history.RunningShards, float64(counts.GetRunning()))
 		sample.Set(history.Workers, float64(counts.GetWorkers()))
@@ -117,7 +121,7 @@ func (h historySource) Samples(ctx context.Context, view *fsm.View) (samples []h
 			sample.Set(history.LagSeconds, float64(lag.GetLagMs())/1000)
 		}
 		if source, ok := h.server.config.Soft.(groupRateSource); ok {
-			if rate, measured := source.GroupRate(view, group.ID); measured {
+			if rate, measured := source.GroupRate(e.view, e.group.ID); measured {
 				sample.Set(history.RowsPerSecond, float64(rate))
 			}
 		}

@@ -98,6 +98,7 @@ type Server struct {
 	coordinator coordination.Coordinator
 	watches     *watch.Engine
 	history     *history.Recorder
+	evaluations *evaluations
 
 	links   reach.Links
 	demands reach.Demands
@@ -140,6 +141,7 @@ func New(config Config) (*Server, error) {
 		addingShards: make(chan struct{}, 1),
 	}
 	s.lanes, s.workerLanes = newLanes(s.peers, dialing, s.limits.Streams), newLanes(conns.New(dialing), dialing, s.limits.Streams)
+	s.evaluations = newEvaluations(s.evaluateGroup)
 	s.assemble()
 	err := s.describeMethods()
 	if err != nil {

@@ -1,32 +1,16 @@
 package metrics
 
 import (
-	"context"
-	"math"
 	"strconv"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/internal/plane"
 )
 
-// concernsTimeout bounds the part of a scrape that waits for other servers and, after an election, for the nodes.
+// concernsTimeout bounds the part of a scrape that waits for the agents after an election.
 const concernsTimeout = 3 * time.Second
-
-// concernsOf returns the list that the console and weir status show, so that alerts cannot disagree with them.
-func concernsOf(p *plane.Plane) []*weirv1.Concern {
-	ctx, cancel := context.WithTimeout(context.Background(), concernsTimeout)
-	defer cancel()
-	resp, err := p.API.ListConcerns(ctx, &weirv1.ListConcernsRequest{
-		Read: &weirv1.ReadOptions{Consistency: weirv1.Consistency_CONSISTENCY_STALE}, Limit: math.MaxInt32,
-	})
-	if err != nil { // a stale read fails only while the server starts or stops
-		return nil
-	}
-	return resp.GetConcerns()
-}
 
 func concernMetrics() []family[serverStatus] {
 	return []family[serverStatus]{

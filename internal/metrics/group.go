@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"context"
 	"maps"
 	"slices"
 
@@ -11,8 +12,8 @@ import (
 	grouphealth "github.com/weir-project/weir/shards/health"
 )
 
-// addGroups adds the health of each group to the leader's status. It removes the workers from the leases: the alerts on those are
-// meant for agents, and autoscaled workers would add a time series with every new name.
+// addGroups adds the health of each group, and the concerns that the console and weir status show, to the leader's status. It removes the
+// workers from the leases: the alerts on those are meant for agents, and autoscaled workers would add a time series with every new name.
 func (s *serverStatus) addGroups(p *plane.Plane) {
 	s.rejections = map[[2]string]uint64{}
 	p.API.EachRejectionCount(func(group, reason string, count uint64) { s.rejections[[2]string{group, reason}] = count })
@@ -25,10 +26,7 @@ func (s *serverStatus) addGroups(p *plane.Plane) {
 		return n.Group != ""
 	})
 	s.missingGroups = p.API.MissingGroups(view)
-	s.groups = map[string]grouphealth.Health{}
-	for group := range view.Groups() {
-		s.groups[group.Name] = p.API.GroupHealth(view, group)
-	}
+	s.groups, s.concerns, _ = p.API.Observe(context.Background(), view, concernsTimeout) // it fails only if its context ends
 }
 
 func groupMetrics() []family[serverStatus] {

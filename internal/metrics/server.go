@@ -49,9 +49,6 @@ func statusOf(p *plane.Plane, timing fence.Timing) serverStatus {
 	}
 	s.contact, s.contactAge = p.Node.Contact()
 	s.addGroups(p)
-	if s.leading {
-		s.concerns = concernsOf(p)
-	}
 	return s
 }
 

@@ -104,6 +104,8 @@ type Input struct {
 	Rejections []Rejection
 	// OpenFor returns for how long a concern of the group has been open, if the history has its beginning and not its end.
 	OpenFor func(reason string) (time.Duration, bool)
+	// Abandoned reports that no caller waits for the result any longer. Evaluate then stops early, and its result must be discarded.
+	Abandoned func() bool
 }
 
 // Suspect is a worker that the scheduler avoids.

@@ -110,6 +110,9 @@ func (e *Evaluator) reportOf(row fsm.Dispatcher) session.Progress {
 func (e *Evaluator) count() (c census) {
 	full := e.full()
 	for t, row := range e.View.Shards(e.group.ID) {
+		if e.Abandoned != nil && e.Abandoned() {
+			return census{}
+		}
 		c.shards++
 		report := e.reportOf(row)
 		working := e.works(row, &report)

@@ -29,9 +29,8 @@ const (
 
 // Source is the server whose history is recorded.
 type Source interface {
-	// Concerns and Samples are called only on the leader.
-	Concerns(ctx context.Context, view *fsm.View) []*weirv1.Concern
-	Samples(ctx context.Context, view *fsm.View) []Sample
+	// Observe is called only on the leader. It fails only if ctx ends.
+	Observe(ctx context.Context, view *fsm.View) ([]*weirv1.Concern, []Sample, error)
 	// Expand replaces the references to workers' text, so that an event keeps the text beyond the leader's memory.
 	Expand(cause string) string
 	// Peers returns the other members.
@@ -163,8 +162,8 @@ func (r *Recorder) observe(ctx context.Context) {
 	}
 	spanMS := int64(r.unobserved) * periodMS
 	r.unobserved = 0
-	concerns, samples := r.source.Concerns(ctx, view), r.source.Samples(ctx, view)
-	if after := r.leaderView(); after == nil || after.Meta().Term != view.Meta().Term {
+	concerns, samples, err := r.source.Observe(ctx, view)
+	if after := r.leaderView(); err != nil || after == nil || after.Meta().Term != view.Meta().Term {
 		return // a deposed leader has no health, so every concern would seem to have ended
 	}
 	nowMS := r.host.Wall()
