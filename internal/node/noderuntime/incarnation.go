@@ -56,11 +56,12 @@ type Incarnation struct {
 	extension Extension
 	handover  handover
 	pace      *pace
-	ackedAt   atomic.Int64 // Node.Elapsed at the latest new ack
-	ackTerm   uint64       // the term of the latest ack; owned by the session's receive goroutine
+	ackedAt   atomic.Int64  // Node.Elapsed at the latest new ack
+	lagsAwait atomic.Uint64 // the heartbeat whose ack sendMoreLags waits for, or 0
+	ackTerm   uint64        // the term of the latest ack; owned by the session's receive goroutine
 
 	fenced  chan struct{} // signalled when the gate is fenced
-	opened  chan struct{} // signalled when the gate opens, if heartbeats are infrequent
+	due     chan struct{} // signalled for an immediate heartbeat: when the gate opens, if heartbeats are infrequent, and by sendMoreLags
 	urgent  chan struct{} // signalled when there is progress that should not wait for the next periodic heartbeat
 	wake    chan struct{} // signalled when there may be something to send
 	settled chan struct{} // signalled when reports were acknowledged, or a placement was abandoned
@@ -88,7 +89,7 @@ func newIncarnation(n *Node, reg session.Registered) (*Incarnation, error) {
 	}
 	inc := &Incarnation{
 		ID: reg.Incarnation, Cluster: cmp.Or(reg.Cluster, n.cfg.Cluster), Timing: timing, Failsafe: time.Duration(reg.FailsafeMS) * time.Millisecond,
-		Barriers: reg.Barriers, Log: n.log.With("incarnation", reg.Incarnation.String()), node: n, opened: make(chan struct{}, 1),
+		Barriers: reg.Barriers, Log: n.log.With("incarnation", reg.Incarnation.String()), node: n, due: make(chan struct{}, 1),
 		fenced: make(chan struct{}, 1), wake: make(chan struct{}, 1), drained: make(chan struct{}), ended: make(chan struct{}),
 		table: placement.NewTable(), active: make(map[session.Pair]*Placement), unreported: make(map[session.Pair]int),
 		urgent: make(chan struct{}, 1), settled: make(chan struct{}, 1), abandoned: make(map[session.Pair]bool),
@@ -139,7 +140,7 @@ func (inc *Incarnation) onGateEdge(e fence.Edge) {
 	}
 	// The leader learns from the next heartbeat that the node can work, and should not have to wait a long period for it.
 	if e.Kind == fence.EdgeOpened && inc.node.cfg.MinHeartbeat > 0 {
-		signal(inc.opened)
+		signal(inc.due)
 	}
 }
 

@@ -47,15 +47,25 @@ func onlyPositionDiffers(sent, now session.Progress) bool {
 	return sent == now
 }
 
+// sendMoreLags sends a heartbeat at once if the acknowledged one had no room for the first lag of some shard. A group's health is unknown
+// until the leader has them all. Larger heartbeats would be quicker still, but the servers throttle a group's workers together, so that a
+// burst from all of them after an election could delay their leases. Waiting for the ack adapts the rate to what the leader can read.
+func (inc *Incarnation) sendMoreLags(acked uint64) {
+	if seq := inc.lagsAwait.Load(); seq != 0 && acked >= seq && inc.lagsAwait.CompareAndSwap(seq, 0) {
+		signal(inc.due)
+	}
+}
+
 // progress selects the entries for the next heartbeat, highest lag first. To prevent starvation, each heartbeat that has left an
 // entry out counts as one more second of lag. inc.mu must be held.
 //
 // A blocked runner cannot call MarkProgress, so a change of lag, stall or copy state makes an entry a candidate by itself.
-func (inc *Incarnation) progress() []session.Progress {
+// lagsLeft reports that the first lag of some shard in this session is left out.
+func (inc *Incarnation) progress() (out []session.Progress, lagsLeft bool) {
 	type ranked struct {
 		session.Progress
-		rank int64
-		idle bool
+		rank           int64
+		idle, firstLag bool
 	}
 	all, now := make([]ranked, 0, len(inc.unreported)), inc.node.Elapsed()
 	for pair, p := range inc.progressCandidates() {
@@ -74,7 +84,7 @@ func (inc *Incarnation) progress() []session.Progress {
 		if inc.node.cfg.Group != "" && (s.StallReason != p.sent.StallReason || s.LongWrite != p.sent.LongWrite) {
 			rank += time.Hour.Milliseconds() // health and the scheduler must not wait for the load of thousands of other shards
 		}
-		all = append(all, ranked{s, rank, onlyPositionDiffers(p.sent, s)})
+		all = append(all, ranked{s, rank, onlyPositionDiffers(p.sent, s), s.HasShardLag && !p.sent.HasShardLag})
 	}
 	slices.SortFunc(all, func(x, y ranked) int {
 		return cmp.Or(cmp.Compare(y.rank, x.rank), cmp.Compare(x.Dispatcher, y.Dispatcher))
@@ -90,14 +100,14 @@ func (inc *Incarnation) progress() []session.Progress {
 		out = append(out, all[i].Progress)
 		pair := session.Pair{Dispatcher: all[i].Dispatcher, Epoch: all[i].Epoch}
 		p := inc.active[pair]
-		p.sent = all[i].Progress
+		p.sent, all[i].firstLag = all[i].Progress, false
 		p.sentState = p.sentState || hasState(&p.sent)
 		delete(inc.unreported, pair)
 	}
 	for pair := range inc.unreported {
 		inc.unreported[pair]++
 	}
-	return out
+	return out, slices.ContainsFunc(all, func(r ranked) bool { return r.firstLag })
 }
 
 // progressCandidates yields the placements whose progress may have changed. A shard's runner marks every change, so idle shards

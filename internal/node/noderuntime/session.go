@@ -200,6 +200,7 @@ func (inc *Incarnation) handleAck(a session.Ack) {
 	})
 	if inc.Gate.State().NewestAck != newest {
 		inc.ackedAt.Store(int64(now))
+		inc.sendMoreLags(a.Seq)
 	}
 	switch result {
 	case fence.AckOpened:
@@ -245,7 +246,7 @@ func (inc *Incarnation) send(ctx context.Context, stream session.NodeStream) err
 				heartbeats.Reset(inc.pace.next())
 			case <-inc.pace.changed:
 				heartbeats.Reset(inc.pace.requested(inc.node.Elapsed()))
-			case <-inc.opened:
+			case <-inc.due:
 				due = true
 			case <-urgent:
 				due, urgent = true, nil
@@ -284,11 +285,17 @@ func (inc *Incarnation) heartbeat(stream session.NodeStream) error {
 	inc.mu.Lock()
 	h.OrdersTerm, h.OrdersIndex = inc.table.Applied.Term, inc.table.Applied.Index
 	h.SetHash, h.Dispatchers = inc.table.SetHash, inc.table.Counted
-	h.Progress = inc.progress()
+	var lagsLeft bool
+	h.Progress, lagsLeft = inc.progress()
 	if has := inc.node.cfg.HasPositions; inc.node.cfg.Group == "" || (has != nil && has()) {
 		h.Crews = inc.runningSets()
 	}
 	inc.mu.Unlock()
+	if lagsLeft {
+		inc.lagsAwait.Store(seq)
+	} else {
+		inc.lagsAwait.Store(0)
+	}
 	if err := stream.Send(session.FromNode{Heartbeat: &h}); err != nil {
 		return fmt.Errorf("send heartbeat %d: %w", seq, err)
 	}

@@ -68,3 +68,9 @@ def test_an_infinite_deadline_watches_nothing(weir_cluster):
 def test_invalid_limits_are_rejected(options):
     with pytest.raises(ValueError, match="lag"):
         weir.Lag(dict, **options)
+
+
+def test_lags_that_do_not_fit_into_a_heartbeat_follow_its_ack(weir_cluster, monkeypatch):
+    monkeypatch.setattr("weir._placements.MAX_PROGRESS_ENTRIES", 1)
+    start(weir_cluster, count=40, lag=weir.Lag(lambda shards: {}, limit=60))
+    eventually(lambda: column(weir_cluster, "lag_ms") == [0] * 40, 25)  # periodic heartbeats would take 40 s

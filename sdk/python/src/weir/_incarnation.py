@@ -84,6 +84,7 @@ class Incarnation:
         self._standby_at = math.inf
         self._was_valid = False
         self._leaving_from = math.inf  # the first heartbeat that asks for a handover
+        self._lags_await = math.inf  # the latest heartbeat, if it had no room for the first lag of some shard
         self._stop_at = math.inf
         self._hung_since = math.inf
 
@@ -215,6 +216,8 @@ class Incarnation:
             self._heartbeat_due = self._heartbeat_at + self.pace.follow(requested)
         else:
             self.pace.follow(0)
+        if ack.seq >= self._lags_await:  # the group's health is unknown until the leader has every lag
+            self._heartbeat_due = 0.0
         if ack.members_hash != self._members_hash:
             self._members_hash = ack.members_hash
             threading.Thread(target=self._learn_members, name="weir members", daemon=True).start()
@@ -284,4 +287,5 @@ class Incarnation:
         if heartbeat.leaving:
             self._leaving_from = min(self._leaving_from, heartbeat.seq)
         self.placements.describe(heartbeat)
+        self._lags_await = heartbeat.seq if self.placements.have_lags_left(heartbeat) else math.inf
         return heartbeat

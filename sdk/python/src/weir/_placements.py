@@ -69,6 +69,13 @@ class Placement:
         _, reason, _, _, cursors, _, _ = self.progress_sent or (0, "", "", False, "", None, False)
         return (stall.reason if stall else "") != reason or ownership.cursors.unrecorded() != cursors
 
+    def has_first_lag(self) -> bool:
+        """Reports whether the shard has a lag, and this session has carried none for it."""
+        if not self.runner or not self.in_running_set:
+            return False
+        _, _, _, _, _, sent_ms, _ = self.progress_sent or (0, "", "", False, "", None, False)
+        return sent_ms is None and ownership_of(self.runner.shard).lag_ms is not None
+
     def describe(self, shard: Shard, heartbeat: pb.Heartbeat) -> None:
         """Adds the load, the lag, the stall, the cursors and a long write to a heartbeat, if they have changed."""
         stall = ownership_of(shard).report()
@@ -244,6 +251,11 @@ class Placements:
 
     def have_urgent_news(self) -> bool:
         return any(placement.has_urgent_news() for placement in self._tracked.values())
+
+    def have_lags_left(self, heartbeat: pb.Heartbeat) -> bool:
+        """Reports whether the heartbeat just described had no room for the first lag of some shard."""
+        is_full = len(heartbeat.progress) == MAX_PROGRESS_ENTRIES
+        return is_full and any(p.has_first_lag() for p in self._tracked.values())
 
     def describe(self, heartbeat: pb.Heartbeat) -> None:
         """Adds the applied orders, the running set, the loads and the stalls to a heartbeat."""
