@@ -20,7 +20,10 @@ func DryRun() SetShardsOption { return func(r *weirv1.SetShardsRequest) { r.DryR
 // SetShards atomically adds the listed shards that a group of named shards lacks. It removes none without [DropUnlisted]. The call is
 // idempotent. If other callers may add shards meanwhile, drop with [Client.SyncShards] instead.
 func (c *Client) SetShards(ctx context.Context, group string, shards []string, options ...SetShardsOption) (*weirv1.SetShardsResponse, error) {
-	req := &weirv1.SetShardsRequest{Group: group, Shards: shards}
+	return c.setShards(ctx, &weirv1.SetShardsRequest{Group: group, Shards: shards}, options)
+}
+
+func (c *Client) setShards(ctx context.Context, req *weirv1.SetShardsRequest, options []SetShardsOption) (*weirv1.SetShardsResponse, error) {
 	for _, option := range options {
 		option(req)
 	}
@@ -30,6 +33,9 @@ func (c *Client) SetShards(ctx context.Context, group string, shards []string, o
 // SyncShards calls list, and passes its result to [Client.SetShards]. It never drops a shard that was created after list was called,
 // so a slow caller cannot remove the shard of a tenant who has just signed up. For that, store a tenant before you add its shard,
 // and let list read current data.
+//
+// A tenant who returns under the same name may still have its old shard. So after a drop, SyncShards calls list again, and adds the
+// missing shards; the response then has such a name as both dropped and added. Repeat a call that has failed or was interrupted.
 func (c *Client) SyncShards(
 	ctx context.Context, group string, list func(context.Context) ([]string, error), options ...SetShardsOption,
 ) (*weirv1.SetShardsResponse, error) {
@@ -41,6 +47,16 @@ func (c *Client) SyncShards(
 	if err != nil {
 		return nil, fmt.Errorf("list the shards of group %s: %w", group, err)
 	}
-	seen := func(r *weirv1.SetShardsRequest) { r.SeenIndex = before.GetHeader().GetIndex() }
-	return c.SetShards(ctx, group, shards, append([]SetShardsOption{seen}, options...)...)
+	req := &weirv1.SetShardsRequest{Group: group, Shards: shards, SeenIndex: before.GetHeader().GetIndex()}
+	first, err := c.setShards(ctx, req, options)
+	if err != nil || req.GetDryRun() || len(first.GetDropped()) == 0 {
+		return first, err
+	}
+	// This call drops nothing, so it needs no third. A tenant who is stored after this list finds the shard gone, and adds it.
+	second, err := c.SyncShards(ctx, group, list)
+	if err != nil {
+		return nil, fmt.Errorf("check the list again after dropping shards: %w", err)
+	}
+	second.Added, second.Dropped = append(first.GetAdded(), second.GetAdded()...), first.GetDropped()
+	return second, nil
 }

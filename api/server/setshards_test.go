@@ -65,6 +65,23 @@ func TestSetShards(t *testing.T) {
 			require.Equal(t, []string{"signed-up"}, r.GetKeptUnlisted())
 			require.Equal(t, []string{"a", "signed-up"}, f.shardNames())
 		},
+		"restores the shard of a tenant who has returned while the list was read": func(t *testing.T, f *groupFixture) {
+			tenants := []string{"a", "c"}
+			r, err := f.client.SyncShards(t.Context(), "g", func(context.Context) ([]string, error) {
+				read := tenants
+				tenants = []string{"a", "b", "c"} // the sign-up adds no shard, because that still exists
+				return read, nil
+			}, client.DropUnlisted())
+			require.NoError(t, err)
+			require.Equal(t, "[c b] [b]", fmt.Sprint(r.GetAdded(), r.GetDropped()))
+			require.ElementsMatch(t, tenants, f.shardNames())
+		},
+		"changes nothing in the dry run of a sync": func(t *testing.T, f *groupFixture) {
+			list := func(context.Context) ([]string, error) { return []string{"c"}, nil }
+			_, err := f.client.SyncShards(t.Context(), "g", list, client.DropUnlisted(), client.DryRun())
+			require.NoError(t, err)
+			require.Equal(t, []string{"a", "b"}, f.shardNames())
+		},
 		"drops nothing if the list cannot be read": func(t *testing.T, f *groupFixture) {
 			down := errors.New("the database is down")
 			_, err := f.client.SyncShards(t.Context(), "g", func(context.Context) ([]string, error) { return nil, down }, client.DropUnlisted())

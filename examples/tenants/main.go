@@ -47,8 +47,8 @@ func main() {
 
 	prometheus.MustRegister(workerMetrics{}, items)
 	http.Handle("GET /metrics", promhttp.Handler())
-	http.Handle("PUT /tenants/{name}", accounts.change("INSERT INTO tenants VALUES ($1) ON CONFLICT DO NOTHING"))
-	http.Handle("DELETE /tenants/{name}", accounts.change("DELETE FROM tenants WHERE name = $1"))
+	http.Handle("PUT /tenants/{name}", accounts.change(signUp))
+	http.Handle("DELETE /tenants/{name}", accounts.change(depart))
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", *address)
 	if err != nil {
 		log.Fatal(err)

@@ -93,6 +93,10 @@ func (r *rig) start() worker {
 }
 
 func (r *rig) request(w worker, method, path string) string {
+	return r.requestWithStatus(w, method, path, http.StatusOK)
+}
+
+func (r *rig) requestWithStatus(w worker, method, path string, status int) string {
 	request, err := http.NewRequestWithContext(r.t.Context(), method, "http://"+w.address+path, nil)
 	require.NoError(r.t, err)
 	response, err := http.DefaultClient.Do(request)
@@ -100,7 +104,7 @@ func (r *rig) request(w worker, method, path string) string {
 	defer func() { _ = response.Body.Close() }()
 	body, err := io.ReadAll(response.Body)
 	require.NoError(r.t, err)
-	require.Equal(r.t, http.StatusOK, response.StatusCode, "%s", body)
+	require.Equal(r.t, status, response.StatusCode, "%s", body)
 	return string(body)
 }
 
@@ -191,4 +195,7 @@ func TestEachPeriodIsBilledOnceThroughADeployAKillAndAPause(t *testing.T) {
 	require.NotContains(t, old.Output()+paused.Output()+last.Output(), "has left", "moves and pauses are no removals")
 	r.request(last, http.MethodDelete, "/tenants/late")
 	r.await("the removal is seen", func() bool { return strings.Contains(last.Output(), "tenant late has left") })
+	r.request(last, http.MethodDelete, "/tenants/late")
+	r.request(last, http.MethodPut, "/tenants/t0")
+	r.requestWithStatus(last, http.MethodPut, "/tenants/late", http.StatusGone)
 }

@@ -1,6 +1,8 @@
+-- A tenant who leaves keeps its row, so that its name is never used again.
 CREATE TABLE tenants (
     name      text PRIMARY KEY,
-    signed_up timestamptz NOT NULL DEFAULT now()
+    signed_up timestamptz NOT NULL DEFAULT now(),
+    departed  boolean NOT NULL DEFAULT false
 );
 
 -- The outbox. An event stays after its delivery, and is billed in the period that invoiced_at ends.

@@ -4,11 +4,18 @@ import (
 	"context"
 	"database/sql"
 	"encoding/json"
+	"errors"
 	"log"
 	"net/http"
 	"regexp"
 
 	"github.com/weir-project/weir/api/client"
+)
+
+// A name is never used again after a departure. However old a list is, it can then drop no shard that is needed again.
+const (
+	signUp = "INSERT INTO tenants VALUES ($1) ON CONFLICT (name) DO UPDATE SET departed = false WHERE NOT tenants.departed RETURNING name"
+	depart = "UPDATE tenants SET departed = true WHERE name = $1 RETURNING name"
 )
 
 // validName keeps a name that Weir would reject out of the table, where it would make every later declaration fail.
@@ -28,7 +35,11 @@ func (a *accounts) change(statement string) http.HandlerFunc {
 			http.Error(w, "use 1 to 63 lower-case letters, digits or hyphens", http.StatusBadRequest)
 			return
 		}
-		_, err := a.db.ExecContext(r.Context(), statement, name)
+		err := a.db.QueryRowContext(r.Context(), statement, name).Scan(&name)
+		if errors.Is(err, sql.ErrNoRows) {
+			http.Error(w, "the tenant is unknown or has left; one who returns needs a new name", http.StatusGone)
+			return
+		}
 		if err == nil {
 			err = a.declare(r.Context())
 		}
@@ -46,7 +57,7 @@ func (a *accounts) declare(ctx context.Context) error {
 
 func (a *accounts) list(ctx context.Context) (names []string, err error) {
 	var array []byte
-	if err := a.db.QueryRowContext(ctx, "SELECT coalesce(json_agg(name), '[]') FROM tenants").Scan(&array); err != nil {
+	if err := a.db.QueryRowContext(ctx, "SELECT coalesce(json_agg(name), '[]') FROM tenants WHERE NOT departed").Scan(&array); err != nil {
 		return nil, err
 	}
 	err = json.Unmarshal(array, &names)

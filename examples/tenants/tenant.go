@@ -31,7 +31,7 @@ type tenant struct {
 func newHandler(db *sql.DB, period time.Duration) shards.Handler {
 	return func(ctx context.Context, s *shards.Shard) error {
 		t := &tenant{name: s.Name()}
-		if err := db.QueryRowContext(ctx, "SELECT signed_up FROM tenants WHERE name = $1", t.name).Scan(&t.signedUp); err != nil {
+		if err := db.QueryRowContext(ctx, "SELECT signed_up FROM tenants WHERE name = $1 AND NOT departed", t.name).Scan(&t.signedUp); err != nil {
 			return fmt.Errorf("read the tenant: %w", err)
 		}
 		schedule := shardsql.Schedule{Name: "invoices", Interval: period, Since: t.signedUp}
@@ -56,9 +56,6 @@ func (t *tenant) deliver(ctx context.Context, tx *sql.Tx) (count int, err error)
 }
 
 func (t *tenant) invoice(ctx context.Context, tx *sql.Tx, p shardsql.Period) error {
-	if !p.End.After(t.signedUp) { // the tenant has left and come back, and owes nothing for the time between
-		return nil
-	}
 	_, err := tx.ExecContext(ctx, writeInvoice, t.name, p.Start, p.End)
 	return err
 }

@@ -28,6 +28,13 @@ def _until(timeout: float | None) -> float:
     return math.inf if timeout is None else now() + timeout
 
 
+def _combined(first: SetShardsResponse, second: SetShardsResponse) -> SetShardsResponse:
+    """Describes both calls of a sync. The second drops nothing, so it needs no third."""
+    second.added[:] = [*first.added, *second.added]
+    second.dropped[:] = first.dropped
+    return second
+
+
 def _wait_ms(until: float) -> int:
     return max(int(min(WAIT_STEP, until - now()) * 1000), 1)
 
@@ -182,10 +189,17 @@ class Client:
         self, list_names: Callable[[], Iterable[str]], *, allow_drop: bool = False, dry_run: bool = False,
         timeout: float | None = 30.0,
     ) -> SetShardsResponse:
-        """Is `set_shards` for the result of a function, and drops no shard that is created after that was called."""
+        """Is `set_shards` for the result of a function, and drops no shard that is created after that was called.
+
+        A tenant who returns under the same name may still have its old shard. So after a drop, this calls the function
+        again, and adds the missing shards. Repeat a call that has failed or was interrupted.
+        """
         until = _until(timeout)
         seen = _block(self._requests.index(until))
-        return _block(self._requests.set_shards(list_names(), allow_drop, dry_run, seen, until))
+        first = _block(self._requests.set_shards(list_names(), allow_drop, dry_run, seen, until))
+        if dry_run or not first.dropped:
+            return first
+        return _combined(first, _block(self._requests.set_shards(list_names(), False, False, 0, until)))
 
     def request_barrier(self, name: str, *, deadline: float | None = None, timeout: float | None = None) -> Barrier:
         """Opens a barrier, and waits for it like `wait_barrier`. A name that the group remembers is the same barrier.
@@ -237,7 +251,10 @@ class AsyncClient:
     ) -> SetShardsResponse:
         until = _until(timeout)
         seen = await _suspend(self._requests.index(until))
-        return await _suspend(self._requests.set_shards(await list_names(), allow_drop, dry_run, seen, until))
+        first = await _suspend(self._requests.set_shards(await list_names(), allow_drop, dry_run, seen, until))
+        if dry_run or not first.dropped:
+            return first
+        return _combined(first, await _suspend(self._requests.set_shards(await list_names(), False, False, 0, until)))
 
     async def request_barrier(
         self, name: str, *, deadline: float | None = None, timeout: float | None = None,
