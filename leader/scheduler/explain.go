@@ -134,6 +134,8 @@ func (e *explainer) whyAbsent() (code, text string) {
 	pin, pinned := e.in.View.Pin(e.row.ID)
 	dueMS := e.retryDueMS(e.row)
 	switch {
+	case e.isGroup() && e.feed.Status == fsm.ChangefeedIsPaused:
+		return "changefeed-stopped", "its group is paused; end the pause with: weir group resume " + e.feed.Name
 	case e.feed.Status != fsm.ChangefeedRunning:
 		return "changefeed-stopped", "its " + e.feed.Noun() + " is not running"
 	case e.parked(e.row):

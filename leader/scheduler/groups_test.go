@@ -77,6 +77,13 @@ func TestAParkedShardWaitsAndALapsedOneDoesNot(t *testing.T) {
 	require.Equal(t, []string{"1->g/a"}, shown(w.place(scheduler.Input{})))
 }
 
+func TestAShardOfAPausedGroupSaysHowToResume(t *testing.T) {
+	w := newGroupWorld(t, 1)
+	w.must(&fsm.PauseGroup{Name: "g"})
+	why, _ := scheduler.Explain(scheduler.Input{View: w.s.View(), Limits: scheduler.DefaultLimits()}, 1)
+	require.Equal(t, "its group is paused; end the pause with: weir group resume g", why.Text)
+}
+
 func TestTheFirstWorkerOfAGroupSharesItsShardsWithinSeconds(t *testing.T) {
 	w := newGroupWorld(t, 1_000)
 	workers := []fsm.Incarnation{w.worker("g", "first")}
