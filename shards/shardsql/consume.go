@@ -73,6 +73,7 @@ func (c *consumer[T]) step(ctx context.Context) (busy bool, err error) {
 	if err := c.open(ctx); err != nil {
 		return false, err
 	}
+	c.noteUse()
 	horizon, err := c.lookout.horizon(ctx)
 	if err != nil {
 		return false, err

@@ -20,13 +20,15 @@ const (
 	maxSleep = time.Minute
 	// rereadAfter is the pause after another transaction has moved the schedule.
 	rereadAfter = 100 * time.Millisecond
+	// jobStored and jobListed precede a schedule's name in the database and in the cluster's list.
+	jobStored, jobListed = "job:", "-job."
 )
 
 var errScheduleMisused = errors.New("SHARD_SCHEDULE_MISUSED")
 
-// Schedule describes the periods of [Every]. All fields are required.
+// Schedule describes the periods of [Every]. All fields but Backfill are required.
 type Schedule struct {
-	// Name identifies the schedule within the group.
+	// Name identifies the schedule within the group. Under another name, it is a new schedule.
 	Name string
 	// Interval is a whole number of milliseconds. Periods end at its multiples since 1970 in UTC, so those of 24 hours end at midnight UTC.
 	// If it changes, the next period still starts where the last has ended, and may be shorter.
@@ -34,6 +36,9 @@ type Schedule struct {
 	// Since is the start of the shard's first period, such as the time of a tenant's sign-up. The first call for a shard records it, and
 	// later values have no effect. It has no default, because a shard can start long after its work has begun.
 	Since time.Time
+	// Backfill lets a new schedule run periods that a former schedule of the shard has passed. Without it, Every takes the new schedule for
+	// a renamed one, and fails with SHARD_SCHEDULE_MISUSED.
+	Backfill bool
 }
 
 func (s Schedule) check() error {
@@ -42,11 +47,19 @@ func (s Schedule) check() error {
 		return fmt.Errorf("%w: %q cannot name a schedule; use 1 to 64 letters, digits, dots, hyphens or underscores", errScheduleMisused, s.Name)
 	case s.Interval <= 0 || s.Interval%time.Millisecond != 0:
 		return fmt.Errorf("%w: the interval of %q is %v; set it to a positive, whole number of milliseconds", errScheduleMisused, s.Name, s.Interval)
-	case s.Since.UnixMilli() <= 0:
+	case s.Since.IsZero():
 		return fmt.Errorf("%w: the schedule %q has no start; set Since to the time from which the shard has work, such as its sign-up",
 			errScheduleMisused, s.Name)
+	case s.Since.UnixMilli() <= 0:
+		return fmt.Errorf("%w: the start of %q is %v; set Since to a time after the beginning of 1970", errScheduleMisused, s.Name, s.Since.UTC())
 	}
 	return nil
+}
+
+// endAfter returns the end of the period that begins at start.
+func (s Schedule) endAfter(start int64) int64 {
+	interval := s.Interval.Milliseconds()
+	return (start/interval + 1) * interval
 }
 
 // Period is the time from Start up to, but not including, End. Both are in UTC. Each period starts at the end of the previous one.
@@ -77,7 +90,8 @@ func (p *Pool[T]) Every(ctx context.Context, s *shards.Shard, schedule Schedule,
 			errScheduleMisused, schedule.Name)
 	}
 	j := &job[T]{Schedule: schedule, fn: fn}
-	j.storedCursor = storedCursor[T]{pool: p, shard: s, options: options, name: "job:" + schedule.Name, listed: "-job." + schedule.Name}
+	j.storedCursor = storedCursor[T]{pool: p, shard: s, options: options, name: jobStored + schedule.Name, listed: jobListed + schedule.Name}
+	shard.Claims().Store(scheduleKey(schedule.Name), true)
 	return p.repeat(ctx, s, options, j.step, j)
 }
 
@@ -93,6 +107,8 @@ type job[T any] struct {
 	sleep time.Duration
 	// caughtUp means that this call has had nothing to do at least once.
 	caughtUp bool
+	// doubts counts the steps that have taken the schedule for a renamed one.
+	doubts int
 }
 
 func (j *job[T]) step(ctx context.Context) (busy bool, err error) {
@@ -103,11 +119,12 @@ func (j *job[T]) step(ctx context.Context) (busy bool, err error) {
 		return false, fmt.Errorf("%w: the shard's keys have reached different periods of %q under another count; create the group with that count "+
 			"again and let it catch up, or give the schedule a new name and start", errScheduleMisused, j.Name)
 	}
-	start, interval := j.rows.Start().ID, j.Interval.Milliseconds()
+	start := j.rows.Start().ID
 	if start == 0 {
-		return j.advance(ctx, j.Since.UnixMilli(), 0, func(context.Context, T) error { return nil })
+		return j.begin(ctx)
 	}
-	end := (start/interval + 1) * interval
+	j.noteUse() // an earlier owner may have ended before it could
+	end := j.endAfter(start)
 	if j.now < end {
 		if err := j.readClock(ctx); err != nil {
 			return false, err
@@ -149,6 +166,7 @@ func (j *job[T]) advance(ctx context.Context, to int64, periods int, fn func(con
 	})
 	if committed {
 		j.rows.Committed(at)
+		j.noteUse()
 		j.shard.AddLoad(periods)
 	}
 	j.sleep = rereadAfter

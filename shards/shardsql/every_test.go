@@ -7,6 +7,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -15,6 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/shardsql"
 )
@@ -77,6 +79,91 @@ func TestEveryContinuesThroughNewOwnersAndIntervals(t *testing.T) {
 	})
 }
 
+func hourly(name string) shardsql.Schedule {
+	return shardsql.Schedule{Name: name, Interval: time.Hour, Since: longAgo}
+}
+
+func (r *rig) requirePeriods(s *shards.Shard, schedule shardsql.Schedule, want []shardsql.Period) {
+	r.exec("DELETE FROM writes")
+	periods, err := r.runPeriods(s, schedule, len(want))
+	require.NoError(r.t, err)
+	require.Equal(r.t, want, periods)
+}
+
+func TestEveryParksAShardWhoseRowIsDeleted(t *testing.T) {
+	each(t, cursorTargets, func(t *testing.T, r *rig) {
+		const deleteRow = "DELETE FROM weir_shard_cursor WHERE shard = 'tenant'"
+		r.CreateGroup("g", "tenant")
+		next, _ := r.worker("w", 0)
+		s := next()
+		r.requirePeriods(s, hourly("c"), minutes(0, 60))
+		r.awaitRecordedCursors()
+		r.exec(deleteRow)
+		var err error
+		for range 2 { // the owner that has begun the schedule, and the next
+			_, err = r.runPeriods(s, hourly("c"), 1)
+			require.ErrorContains(t, err, "SHARD_CURSOR_LOST")
+			s = r.resumeParked(s, next)
+		}
+		_, remedy, _ := strings.Cut(err.Error(), " run: ")
+		r.exec(strings.Replace(remedy, "MILLISECONDS", fmt.Sprint(longAgo.Add(time.Hour).UnixMilli()), 1))
+		r.requirePeriods(s, hourly("c"), minutes(60, 120))
+
+		r.exec(deleteRow)
+		_, err = weirv1.NewGroupsClient(r.Client()).SetShards(t.Context(), &weirv1.SetShardsRequest{Group: "g", AllowDrop: true})
+		require.NoError(t, err)
+		r.addShard("tenant")
+		s = next()
+		r.requirePeriods(s, hourly("c"), minutes(0, 60))
+
+		r.exec("DELETE FROM weir_shard_cursor")
+		r.exec("INSERT INTO weir_shard_cursor VALUES ('g', 'job:c', -1, 'any', 0, 0)")
+		r.requirePeriods(s, hourly("c"), minutes(0, 60))
+	})
+}
+
+func TestEveryBeginsAfterAStartThatHasNotCommitted(t *testing.T) {
+	each(t, []target{sqliteFile}, func(t *testing.T, r *rig) {
+		r.CreateGroup("g", "tenant")
+		next, _ := r.worker("w", 0)
+		s := next()
+		r.requirePeriods(s, hourly("other"), nil)
+		r.exec("CREATE TRIGGER fail BEFORE UPDATE ON weir_shard_cursor BEGIN SELECT RAISE(ABORT, 'no start'); END")
+		_, err := r.runPeriods(s, hourly("c"), 1)
+		require.ErrorContains(t, err, "no start")
+		r.exec("DROP TRIGGER fail")
+		r.requirePeriods(s, hourly("c"), minutes(0, 60))
+	})
+}
+
+func TestEveryRefusesARenamedSchedule(t *testing.T) {
+	each(t, cursorTargets, func(t *testing.T, r *rig) {
+		r.CreateGroup("g", "tenant")
+		next, depose := r.worker("old", 0)
+		r.requirePeriods(next(), hourly("invoices"), minutes(0, 60, 120))
+		r.awaitRecordedCursors()
+		depose()
+		next, _ = r.worker("new", 0)
+		s := next()
+		_, err := r.runPeriods(s, hourly("renamed"), 1)
+		require.ErrorContains(t, err, `SHARD_SCHEDULE_MISUSED: the new schedule "renamed" would repeat the time up to 2020-01-01T02:00:00Z`)
+		r.requireEachOnce(2)
+
+		r.requirePeriods(s, shardsql.Schedule{Name: "renamed", Interval: time.Hour, Since: longAgo.Add(2 * time.Hour)}, minutes(120, 180))
+		r.requirePeriods(s, shardsql.Schedule{Name: "backfill", Interval: time.Hour, Since: longAgo, Backfill: true}, minutes(0, 60))
+		r.requirePeriods(s, shardsql.Schedule{Name: "now", Interval: time.Millisecond, Since: time.Now()}, nil)
+
+		// The first owner has ended before it could begin this schedule, and the next calls it before the other.
+		var other sync.WaitGroup
+		defer other.Wait()
+		other.Go(func() {
+			time.Sleep(200 * time.Millisecond)
+			_ = shardsql.Every(t.Context(), r.db, s, hourly("invoices"), func(context.Context, *sql.Tx, shardsql.Period) error { return errConsumed })
+		})
+		r.requirePeriods(s, hourly("second"), minutes(0, 60))
+	})
+}
+
 func TestEveryWaitsForTheEndOfAPeriod(t *testing.T) {
 	each(t, cursorTargets, func(t *testing.T, r *rig) {
 		r.CreateGroup("g", "tenant")
@@ -119,6 +206,7 @@ func TestEveryRefusesWhatItCouldSkipOrRepeat(t *testing.T) {
 			"is 0s":         {Name: "c", Since: longAgo},
 			"is 1.5ms":      {Name: "c", Interval: 1500 * time.Microsecond, Since: longAgo},
 			"has no start":  {Name: "c", Interval: time.Hour},
+			"after the":     {Name: "c", Interval: time.Hour, Since: time.Unix(0, 0)},
 			"not Resizable": {Name: "c", Interval: time.Hour, Since: longAgo},
 		} {
 			_, err := r.runPeriods(owned[0], schedule, 1)

@@ -21,6 +21,8 @@ type storedCursor[T any] struct {
 
 	rows  *sqlfence.Cursor // nil before the first step
 	moved bool             // the rows must be read again
+	kind  string           // of the database
+	used  bool             // the shard had used the cursor before the rows were read
 }
 
 // open reads the rows, unless the copy is up to date.
@@ -30,15 +32,23 @@ func (c *storedCursor[T]) open(ctx context.Context) error {
 	}
 	shard := (*worker.Shard)(c.shard)
 	return c.onConnection(ctx, func(ctx context.Context, owner *sqlfence.Owner, conn *sql.Conn) error {
-		listed := owner.Dialect.String() + c.listed
-		rows, err := owner.OpenCursor(ctx, conn, c.name, shard.CursorOrigin(listed))
+		c.kind = owner.Dialect.String()
+		origin := shard.CursorOrigin(c.kind + c.listed)
+		rows, err := owner.OpenCursor(ctx, conn, c.name, origin)
 		if err != nil {
 			return loseIfRejected(shard, err)
 		}
-		c.rows, c.moved = rows, false
-		shard.NoteCursor(listed, rows.Origin)
+		c.rows, c.moved, c.used = rows, false, origin != ""
 		return nil
 	})
+}
+
+// noteUse tells the cluster that the shard uses the open cursor.
+func (c *storedCursor[T]) noteUse() {
+	if !c.used {
+		c.used = true
+		(*worker.Shard)(c.shard).NoteCursor(c.kind+c.listed, c.rows.Origin)
+	}
 }
 
 // transact calls fn in a transaction that has verified the copy. If it was outdated, nothing is committed, and there is no error. The

@@ -658,7 +658,7 @@ var catalog = []section{
 		},
 		{
 			"SHARD_SCHEDULE_MISUSED",
-			"A schedule has an invalid name, interval or start, or its shard could have keys that have reached different periods.",
+			"A schedule has an invalid name, interval or start, would repeat a former schedule's periods, or could have keys that have reached different periods.",
 			"Follow the message, and see the [rules for schedules](shards/tenants.md#run-a-job-for-each-period).",
 		},
 		{

@@ -13,6 +13,7 @@ from sql_fixtures import Store, database
 
 import weir
 import weir.sql
+from weir._cursors import UsedCursors
 from weir._shard import ownership_of
 from weir._sql import together
 from weir.testing import eventually
@@ -37,7 +38,7 @@ def with_tenure(shard, **changes):
     return shard
 
 
-def run_periods(store, shard, count, interval=HOUR, since=LONG_AGO):
+def run_periods(store, shard, count, interval=HOUR, since=LONG_AGO, name="c", **options):
     """Commits some periods and fails the next. Returns their minutes. The table's key rejects a repeated one."""
     periods = []
 
@@ -49,7 +50,7 @@ def run_periods(store, shard, count, interval=HOUR, since=LONG_AGO):
         periods.append((start, end))
 
     with suppress(Enough):
-        store.db.every(shard, "c", job, interval=interval, since=since)
+        store.db.every(shard, name, job, interval=interval, since=since, **options)
     return periods
 
 
@@ -73,6 +74,63 @@ def test_every_continues_through_new_owners_and_intervals(store):
         run_periods(store, owner, 1)
 
 
+def successor(store, earlier, token):
+    """Returns a later ownership, with the cursors that the cluster has learned from the first."""
+    shard = store.shard(token, "acme", 0)
+    ownership_of(shard).cursors = UsedCursors(ownership_of(earlier).cursors.unrecorded())
+    return shard
+
+
+def test_every_parks_a_shard_whose_row_is_deleted(store):
+    first = store.shard(1, "acme", 0)
+    delete = f"DELETE FROM weir_shard_cursor WHERE group_name = '{store.group}' AND shard = 'acme'"
+    assert run_periods(store, first, 1) == [(0, 60)]
+    store.plain(delete)
+    for shard in [first, successor(store, first, 2)]:
+        with pytest.raises(weir.NotOwner, match="SHARD_CURSOR_LOST") as lost:
+            run_periods(store, shard, 1)
+    remedy = str(lost.value).partition(" run: ")[2]
+    store.plain(remedy.replace("MILLISECONDS", str(int((LONG_AGO + HOUR).timestamp() * 1000))))
+    assert run_periods(store, successor(store, first, 3), 1) == [(60, 120)]
+
+    store.plain(delete)
+    added_again = store.shard(4, "acme", 0)
+    assert run_periods(store, added_again, 1, since=LONG_AGO + 2 * HOUR) == [(120, 180)]
+    store.plain(delete)
+    store.plain(f"INSERT INTO weir_shard_cursor VALUES ('{store.group}', 'job:c', -1, 'any', 0, 0)")
+    assert run_periods(store, added_again, 1, since=LONG_AGO + 3 * HOUR) == [(180, 240)]
+
+
+def test_every_begins_after_a_start_that_has_not_committed(postgres, monkeypatch):
+    first = postgres.shard(1, "acme", 0)
+    with monkeypatch.context() as patch:
+        patch.setattr("weir._sql.schedule.Job.take", lambda *_: fail(Enough())())
+        assert run_periods(postgres, first, 1) == []
+    assert run_periods(postgres, successor(postgres, first, 2), 1) == [(0, 60)]
+
+
+def test_every_refuses_a_renamed_schedule(store):
+    first = store.shard(1, "acme", 0)
+    run_periods(store, first, 2)
+    store.plain(f"DELETE FROM {store.table}")
+    shard = successor(store, first, 2)
+    with pytest.raises(weir.WeirError, match="SHARD_SCHEDULE_MISUSED.*repeat the time up to 2020-01-01 02:00"):
+        run_periods(store, shard, 1, name="renamed")
+    assert run_periods(store, shard, 1, name="renamed", since=LONG_AGO + 2 * HOUR) == [(120, 180)]
+    assert run_periods(store, shard, 1, name="backfill", backfill=True) == [(0, 60)]
+    assert run_periods(store, shard, 0, MINUTE / 60000, datetime.now(timezone.utc), "now") == []
+
+
+def test_two_schedules_begin_together_although_the_shard_moves_between_their_starts(postgres):
+    first = postgres.shard(1, "acme", 0)
+    run_periods(postgres, first, 2)
+    shard = successor(postgres, first, 2)
+    other = threading.Timer(0.2, run_periods, [postgres, shard, 0])
+    other.start()
+    assert run_periods(postgres, shard, 1, 15 * MINUTE, name="second") == [(0, 15)]
+    other.join()
+
+
 def test_every_waits_for_the_end_of_a_period(store):
     shard, early = store.shard(1), []
 
@@ -89,6 +147,9 @@ def test_every_refuses_what_it_could_skip_or_repeat(postgres):
     for wrong in [{"interval": 60}, {"interval": timedelta()}, {"since": None}, {"since": datetime(2020, 1, 1)}]:
         with pytest.raises(weir.WeirError, match="SHARD_SCHEDULE_MISUSED"):
             run_periods(postgres, postgres.shard(1), 1, **wrong)
+    for since, text in [(datetime(2020, 1, 1), "no time zone"), (datetime.fromtimestamp(0, timezone.utc), "after the")]:
+        with pytest.raises(weir.WeirError, match=text):
+            run_periods(postgres, postgres.shard(1), 1, since=since)
     with pytest.raises(weir.WeirError, match="not resizable"):
         run_periods(postgres, with_tenure(postgres.shard(1), resizable=True), 1)
     run_periods(postgres, postgres.shard(2, "0", 2), 1)
@@ -230,3 +291,25 @@ def test_shards_are_declared_and_a_handler_tells_a_move_from_a_removal(weir_clus
 
         assert client.sync_shards(outdated_list, allow_drop=True).dropped == ["acme"]
         assert causes.get(timeout=20) == ("acme", weir.StopCause.SHARD_REMOVED)
+
+
+@pytest.mark.parametrize("awaited", [False, True])
+def test_a_slow_sync_restores_the_shard_of_a_tenant_who_has_returned(weir_cluster, awaited):
+    weir_cluster.command("group", "create", "g", "--named")
+    worker = weir_cluster.start(lambda shard: shard.stopping.wait(), "g")
+    lists = [["a", "c"], ["a", "b", "c"]]
+
+    async def read():
+        return lists.pop(0)
+
+    async def sync():
+        async with weir.AsyncClient(weir_cluster.config("g")) as client:
+            return await client.sync_shards(read, allow_drop=True)
+
+    with weir.Client(weir_cluster.config("g")) as client:
+        client.set_shards(["a", "b"])
+        eventually(lambda: len(worker.shards) == 2)
+        assert client.sync_shards(lambda: ["d"], allow_drop=True, dry_run=True).dropped == ["a", "b"]
+        response = asyncio.run(sync()) if awaited else client.sync_shards(lambda: lists.pop(0), allow_drop=True)
+        assert (response.added, response.dropped) == (["c", "b"], ["b"])
+        assert sorted(client.set_shards([]).kept_unlisted) == ["a", "b", "c"]

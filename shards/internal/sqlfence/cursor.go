@@ -25,9 +25,12 @@ type Cursor struct {
 	Origin string
 
 	lowest Position // of Inherited
-	owner  *Owner
-	table  tableID
-	name   string
+	// lossAccepted means that an administrator has inserted anyOrigin.
+	lossAccepted bool
+
+	owner *Owner
+	table tableID
+	name  string
 }
 
 // OpenCursor reads a cursor after the owner's claim. It needs no fence, because it writes only rows that say that nothing is handled.

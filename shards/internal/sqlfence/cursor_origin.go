@@ -39,8 +39,9 @@ func (c *Cursor) findOrigin(ctx context.Context, s store) error {
 	if hasRows && len(origins) == 0 {
 		found = []string{originOfRelease050}
 	}
+	c.lossAccepted = slices.Contains(found, anyOrigin)
 	switch {
-	case c.Origin != "" && !slices.Contains(found, c.Origin) && !slices.Contains(found, anyOrigin):
+	case c.Origin != "" && !slices.Contains(found, c.Origin) && !c.lossAccepted:
 		return c.lost()
 	case c.Origin != "":
 	case len(found) > 0:

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"cmp"
+	"strings"
 	"sync"
 
 	"github.com/weir-project/weir/fsm"
@@ -23,6 +24,17 @@ func (c *newCursors) get() fsm.Cursors {
 // CursorOrigin returns the origin of a cursor that the shard or a predecessor has used, and otherwise nothing.
 func (s *Shard) CursorOrigin(name string) string {
 	return cmp.Or(s.Work().Cursors.Origin(name), s.cursors.get().Origin(name))
+}
+
+// EarlierCursors returns the rest of each name that has the prefix, among the cursors that the shard's earlier owners have used.
+func (s *Shard) EarlierCursors(prefix string) (names []string) {
+	for word := range strings.FieldsSeq(string(s.Work().Cursors)) {
+		listed, _, _ := strings.Cut(word, "=")
+		if name, found := strings.CutPrefix(listed, prefix); found {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // NoteCursor tells the cluster that the shard uses a cursor. The origin must be committed at the database.

@@ -11,6 +11,11 @@ class UsedCursors:
     def __init__(self, recorded: str = "") -> None:
         self._recorded = {name: origin for name, _, origin in (word.partition("=") for word in recorded.split())}
         self._new: dict[str, str] = {}
+        self.schedules: set[str] = set()  # those that this owner has called
+
+    def earlier(self, prefix: str) -> list[str]:
+        """Returns the rest of each name that has the prefix, among the cursors that earlier owners have used."""
+        return [name.removeprefix(prefix) for name in self._recorded if name.startswith(prefix)]
 
     def origin(self, name: str) -> str:
         return self._recorded.get(name, self._new.get(name, ""))

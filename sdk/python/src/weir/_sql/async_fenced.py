@@ -77,11 +77,13 @@ class AsyncFence(Generic[H]):
 
     async def every(
         self, shard: Shard, name: str, function: Callable[[H, Period], Awaitable[object]], *, interval: timedelta,
-        since: datetime, arrive: bool = True,
+        since: datetime, backfill: bool = False, arrive: bool = True,
     ) -> None:
         """Awaits `function` for each period, and commits its work exactly once; see `Database.every`."""
         job = bridge.blocking(function)
-        await self._call(partial(self._fence.every, shard, name, job, interval=interval, since=since, arrive=arrive))
+        await self._call(partial(
+            self._fence.every, shard, name, job, interval=interval, since=since, backfill=backfill, arrive=arrive,
+        ))
 
     async def _call(self, function: Callable[[], T]) -> T:
         await asyncio.sleep(0)  # a cancellation that has waited for the previous transaction arrives here

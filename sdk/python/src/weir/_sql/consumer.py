@@ -23,6 +23,8 @@ BATCH = 500
 ORIGIN_OF_RELEASE_050 = "0"
 # An administrator who accepts a loss inserts this. One statement thus serves all shards, whose origins may differ.
 ANY_ORIGIN = "any"
+# These precede a schedule's name in the database and in the cluster's list.
+JOB_STORED, JOB_LISTED = "job:", "-job."
 
 
 class Moved(Exception):
@@ -56,8 +58,12 @@ class Consumer:
     def __init__(self, name: str, is_schedule: bool = False) -> None:
         if not re.fullmatch(NAME, name):
             raise misused(f"{name!r} cannot name a cursor; use 1 to 64 letters, digits, dots, hyphens or underscores")
-        self._name = f"job:{name}" if is_schedule else name
-        self._listed_as = f"-job.{name}" if is_schedule else f".{name}"
+        self._is_schedule = is_schedule
+        self._name = JOB_STORED + name if is_schedule else name
+        self._listed_as = JOB_LISTED + name if is_schedule else f".{name}"
+        self._use: tuple[str, str] | None = None  # the listed name and the committed origin
+        self._loss_accepted = False
+        self.used = False  # by the shard, before the latest transaction has read the rows
         # These rows have no writer while the owner can commit, because its claim has fenced them.
         self._inherited: Inherited | None = None
         self._expected: Position | None = None  # in the shard's own row
@@ -70,6 +76,7 @@ class Consumer:
 
     def handle(self, link: Link, horizon: Horizon, function: Callable[[Cursor], object]) -> Cursor | None:
         """Runs in a fenced transaction. Returns None if that has only inserted one of the cursor's rows."""
+        self.used = bool(ownership_of(link.shard).cursors.origin(self._listed(link)))
         stored, expected = self._read_own(link), self._expected
         if stored is None or stored != expected:
             self._inherited = None  # a restore may have changed the other rows too
@@ -83,6 +90,8 @@ class Consumer:
             return None  # the row commits first, because the function could roll it back with SQLAlchemy
         self._inherited = self._inherited or self._open(link, stored)
         cursor = Cursor(link.shard.keys, self._inherited, stored, horizon.id)
+        if self._is_schedule and self.used and not cursor.after.id and not self._loss_accepted:
+            raise self._lost_position(link)
         self.note(link.shard, cursor.after)
         function(cursor)
         cursor._end()
@@ -98,7 +107,17 @@ class Consumer:
         return cursor
 
     def note(self, shard: Shard, committed: Position) -> None:
+        """The cluster learns of a schedule only after its start, so one that it knows must have a position."""
         restore.note(shard, self._table, self._name, committed)
+        if self._use and (committed.id or not self._is_schedule):
+            ownership_of(shard).cursors.note(*self._use)
+
+    def position_of(self, link: Link, name: str) -> Position:
+        """Reads the shard's own row of another cursor. Returns zero if there is none."""
+        which = self._own(link)
+        which["cursor"] = link.literal(name)
+        rows = link.query(sql.READ, **which)
+        return Position(*rows[0][1:]) if rows else Position()
 
     def _open(self, link: Link, stored: Position) -> Inherited:
         """Parks the shard if a restore has taken the cursor back."""
@@ -160,14 +179,28 @@ class Consumer:
         stored = [origin for origin, in link.query(sql.ORIGINS, **self._own(link))]
         found = stored or [ORIGIN_OF_RELEASE_050] * has_rows
         origin = cursors.origin(self._listed(link))
-        if origin and origin not in found and ANY_ORIGIN not in found:
+        self._loss_accepted = ANY_ORIGIN in found
+        if origin and origin not in found and not self._loss_accepted:
             raise self._lost(link)
         origin = origin or (found[0] if found else self._new_origin)
         if origin not in stored:
             self._insert(link, self._values(link, -1, [origin]))
             return False
-        cursors.note(self._listed(link), origin)
+        self._use = self._listed(link), origin
         return True
+
+    def _lost_position(self, link: Link) -> NotOwner:
+        statement = (
+            "UPDATE weir_shard_cursor SET last_id = MILLISECONDS "
+            "WHERE group_name = ${group} AND cursor_name = ${cursor} AND shard_count = ${count} AND shard = ${shards}"
+        )
+        return restore.park(
+            link, "SHARD_CURSOR_LOST",
+            f'the shard has begun the schedule "{self._name}", but the database no longer has its position; set that '
+            "to the end of the last handled period, in milliseconds since 1970, before "
+            f"`weir group resume {link.shard.group} --failed`. To do so, run: "
+            + link.expand(statement, **self._own(link)),
+        )
 
     def _lost(self, link: Link) -> NotOwner:
         statement = "INSERT INTO weir_shard_cursor VALUES (${group}, ${cursor}, ${count}, ${shards}, 0, 0)"
