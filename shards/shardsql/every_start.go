@@ -54,7 +54,7 @@ func (j *job[T]) findFormer(ctx context.Context) (former string, reached int64, 
 		return "", 0, nil
 	}
 	reached = j.Since.UnixMilli()
-	if err := j.readClock(ctx); err != nil || j.now < j.endAfter(reached) {
+	if err := j.readClock(ctx); err != nil {
 		return "", 0, err
 	}
 	err = j.onConnection(ctx, func(ctx context.Context, _ *sqlfence.Owner, conn *sql.Conn) error {

@@ -147,6 +147,10 @@ func TestEveryRefusesARenamedSchedule(t *testing.T) {
 		s := next()
 		_, err := r.runPeriods(s, hourly("renamed"), 1)
 		require.ErrorContains(t, err, `SHARD_SCHEDULE_MISUSED: the new schedule "renamed" would repeat the time up to 2020-01-01T02:00:00Z`)
+		brief, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		defer cancel()
+		longer := shardsql.Schedule{Name: "longer", Interval: 200 * 365 * 24 * time.Hour, Since: longAgo} // its first period has not ended
+		require.ErrorContains(t, shardsql.Every(brief, r.db, s, longer, nil), "would repeat the time")
 		r.requireEachOnce(2)
 
 		r.requirePeriods(s, shardsql.Schedule{Name: "renamed", Interval: time.Hour, Since: longAgo.Add(2 * time.Hour)}, minutes(120, 180))

@@ -116,6 +116,8 @@ def test_every_refuses_a_renamed_schedule(store):
     shard = successor(store, first, 2)
     with pytest.raises(weir.WeirError, match="SHARD_SCHEDULE_MISUSED.*repeat the time up to 2020-01-01 02:00"):
         run_periods(store, shard, 1, name="renamed")
+    with pytest.raises(weir.WeirError, match="repeat the time"):  # although its first period has not ended
+        run_periods(store, shard, 1, timedelta(days=200 * 365), name="longer")
     assert run_periods(store, shard, 1, name="renamed", since=LONG_AGO + 2 * HOUR) == [(120, 180)]
     assert run_periods(store, shard, 1, name="backfill", backfill=True) == [(0, 60)]
     assert run_periods(store, shard, 0, MINUTE / 60000, datetime.now(timezone.utc), "now") == []

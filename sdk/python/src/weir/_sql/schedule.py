@@ -104,7 +104,7 @@ class Job:
         self.read_clock(link)
         positions = [(self.consumer.position_of(link, JOB_STORED + name).id, name) for name in earlier]
         passed = [(at, name) for at, name in positions if self._since < at <= self._now]  # a future one is only a start
-        if not passed or self._now < self._end_after(self._since):
+        if not passed:
             return
         if self._doubts < MAX_DOUBTS:
             self._doubts += 1
