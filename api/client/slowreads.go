@@ -92,7 +92,7 @@ func (p *prober) run(ctx context.Context, expiry time.Time) *Error {
 		}
 		expiry = clock.Wall().Add(try)
 	}
-	return nil
+	return nil //nolint:nilerr // the read has ended, and reports its own result
 }
 
 func (p *prober) probe(ctx context.Context, expiry time.Time) *Error {

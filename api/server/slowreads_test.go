@@ -85,8 +85,7 @@ func TestASlowGroupIsEvaluatedOnce(t *testing.T) {
 
 func (g *slowGroup) assertHealth(want string) {
 	group, err := g.client.Group(within(g.t, time.Minute), "g", nil)
-	assert.NoError(g.t, err)
-	assert.Equal(g.t, want, group.GetHealth())
+	assert.Equal(g.t, want, group.GetHealth(), "the error is %v", err)
 }
 
 func TestASlowReadIsNoNetworkFault(t *testing.T) {

@@ -80,11 +80,7 @@ func (inc *Incarnation) progress() (out []session.Progress, lagsLeft bool) {
 			continue
 		}
 		inc.unreported[pair] = waited
-		rank := s.LagMS + int64(waited)*time.Second.Milliseconds()
-		if inc.node.cfg.Group != "" && (s.StallReason != p.sent.StallReason || s.LongWrite != p.sent.LongWrite) {
-			rank += time.Hour.Milliseconds() // health and the scheduler must not wait for the load of thousands of other shards
-		}
-		all = append(all, ranked{s, rank, onlyPositionDiffers(p.sent, s), s.HasShardLag && !p.sent.HasShardLag})
+		all = append(all, ranked{s, p.rank(&s, waited), onlyPositionDiffers(p.sent, s), s.HasShardLag && !p.sent.HasShardLag})
 	}
 	slices.SortFunc(all, func(x, y ranked) int {
 		return cmp.Or(cmp.Compare(y.rank, x.rank), cmp.Compare(x.Dispatcher, y.Dispatcher))
@@ -108,6 +104,15 @@ func (inc *Incarnation) progress() (out []session.Progress, lagsLeft bool) {
 		inc.unreported[pair]++
 	}
 	return out, slices.ContainsFunc(all, func(r ranked) bool { return r.firstLag })
+}
+
+// rank is the priority of an entry that some heartbeats have left out.
+func (p *Placement) rank(s *session.Progress, waited int) int64 {
+	rank := s.LagMS + int64(waited)*time.Second.Milliseconds()
+	if p.inc.node.cfg.Group != "" && (s.StallReason != p.sent.StallReason || s.LongWrite != p.sent.LongWrite) {
+		rank += time.Hour.Milliseconds() // health and the scheduler must not wait for the load of thousands of other shards
+	}
+	return rank
 }
 
 // progressCandidates yields the placements whose progress may have changed. A shard's runner marks every change, so idle shards
