@@ -5,11 +5,14 @@ CREATE TABLE offsets (partition int PRIMARY KEY, pos bigint NOT NULL);
 CREATE TABLE applied (pos bigint, key bigint, val bigint);
 CREATE TABLE checkpoints (name text, offsets jsonb, changes bigint, total bigint);
 
--- The lock makes positions visible in order, as in any real log.
-CREATE PROCEDURE changes(n int) LANGUAGE sql AS $$
+-- The lock makes positions visible in order, as in any real log. A procedure in plain SQL would take the lock of its INSERT first,
+-- so that two calls could deadlock.
+CREATE PROCEDURE changes(n int) LANGUAGE plpgsql AS $$ BEGIN
 	LOCK log IN EXCLUSIVE MODE;
 	INSERT INTO log (pos, key, val) SELECT last + i, random() * 1000, random() * 100
-	FROM (SELECT coalesce(max(pos), 0) AS last FROM log) AS l, generate_series(1, n) AS i $$;
-CREATE PROCEDURE barrier(name text) LANGUAGE sql AS $$
+	FROM (SELECT coalesce(max(pos), 0) AS last FROM log) AS l, generate_series(1, n) AS i;
+END $$;
+CREATE PROCEDURE barrier(name text) LANGUAGE plpgsql AS $$ BEGIN
 	LOCK log IN EXCLUSIVE MODE;
-	INSERT INTO log (pos, barrier) SELECT coalesce(max(pos), 0) + 1, name FROM log $$;
+	INSERT INTO log (pos, barrier) SELECT coalesce(max(pos), 0) + 1, name FROM log;
+END $$;
