@@ -175,3 +175,17 @@ func TestCrash_AStalledDeployOfABadReleaseKeepsNoShard(t *testing.T) {
 		require.Zero(t, slices.Max(sizes[4:]), "%d ms: %v", lifeMS, sizes)
 	}
 }
+
+// The shards get their first strike from an old worker, which is lost with its machine while a bad release runs on the other one.
+func TestCrash_OneLostMachineKeepsNoShardWithABadRelease(t *testing.T) {
+	const lifeMS = 20_000
+	w := newCrashWorld(t, 5, 1)
+	var repaired fsm.Incarnation
+	dies := func(n fsm.Node, nowMS uint64) bool {
+		return n.Incarnation != repaired && nowMS-n.RegisteredMS >= lifeMS
+	}
+	require.GreaterOrEqual(t, len(w.crashSizes(4*lifeMS, dies)), 4)
+	repaired = w.process()
+	w.supervise(6*lifeMS, 0, dies) // the bad worker is back before its shards are placed
+	require.Len(t, w.shardsOn(repaired), 5)
+}

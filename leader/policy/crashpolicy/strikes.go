@@ -26,8 +26,8 @@ type Shard struct {
 	// them to LastMS. Both are zero unless the shard is isolated.
 	isolations int
 	isolatedMS uint64
-	// youngestMS and oldestMS are the lowest and the highest age at which a worker has given it a strike.
-	youngestMS, oldestMS uint64
+	// These are the lowest and the two highest ages at which a worker has given it a strike.
+	youngestMS, oldestMS, nextOldestMS uint64
 	// leads means that no shard in its latest crash has more strikes.
 	leads bool
 }
@@ -36,9 +36,10 @@ type Shard struct {
 // would only send it to the worker that has all the others.
 //
 // Strikes alone do not show that. A bad release gives healthy shards as many, and one of them would then stay with each crashing worker for
-// ever. But a release kills its workers at similar ages. Nor may a shard that has fewer strikes than a neighbor follow that one to an empty worker.
+// ever. But a release kills its workers at similar ages. One older worker may have been lost with its machine, so it takes two. Nor may a
+// shard that has fewer strikes than a neighbor follow that one to an empty worker.
 func (s Shard) IgnoresProbation() bool {
-	return s.Suspect || (s.Strikes >= Repeated && s.leads && s.oldestMS >= outliveMS(s.youngestMS))
+	return s.Suspect || (s.Strikes >= Repeated && s.leads && s.nextOldestMS >= outliveMS(s.youngestMS))
 }
 
 // Isolated reports whether the shard is taken to kill its workers.
@@ -111,6 +112,7 @@ func (r *record) strike(l *loss) {
 	if r.Strikes == 1 {
 		r.youngestMS = l.lifeMS()
 	}
+	r.nextOldestMS = max(r.nextOldestMS, min(r.oldestMS, l.lifeMS()))
 	r.youngestMS, r.oldestMS = min(r.youngestMS, l.lifeMS()), max(r.oldestMS, l.lifeMS())
 	shorterMS, longerMS := min(r.ranMS, r.lastRunMS), max(r.ranMS, r.lastRunMS)
 	r.Suspect = r.Strikes >= Repeated && longerMS <= promptMS
