@@ -124,13 +124,15 @@ func (c *call) prepare() error {
 	if refusal, ok := c.supervisor.waiting.Value(worker.RefusalKey{}).(error); ok {
 		return refusal
 	}
-	if c.claim.owner.Load() != nil { // the lease is checked before the function, and each check takes two system calls
-		return nil
+	if c.claim.owner.Load() == nil { // otherwise the lease is checked before the function, and each check takes two system calls
+		if err := c.shard.Check(); err != nil {
+			return err
+		}
+		if err := c.claim.complete(c.supervisor.waiting, &c.link); err != nil {
+			return loseIfRejected(c.shard, err)
+		}
 	}
-	if err := c.shard.Check(); err != nil {
-		return err
-	}
-	return loseIfRejected(c.shard, c.claim.complete(c.supervisor.waiting, &c.link))
+	return c.claim.clearFor(c.supervisor.waiting, &c.link)
 }
 
 // onConnection claims the shard first, so that fn reads the last commits of all earlier owners.

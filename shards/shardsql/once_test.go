@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/internal/worker"
 	"github.com/weir-project/weir/shards/shardsql"
@@ -58,6 +59,39 @@ func TestOnceExcludesAPausedOwnerOfAnotherShard(t *testing.T) {
 		require.NoError(t, <-second)
 		require.Equal(t, 1, r.writes())
 	})
+}
+
+// The successor of shard 0 has arrived without using the database, and so has not claimed it.
+func TestAnActionExcludesTheFormerOwnersOfAllShards(t *testing.T) {
+	read := func(ctx context.Context, db *sql.DB, s *shards.Shard, _ string) error {
+		return shardsql.Do(ctx, db, s, func(context.Context, *sql.Tx) error { return nil }, shardsql.ReadOnly())
+	}
+	for name, c := range map[string]struct {
+		act      func(context.Context, *sql.DB, *shards.Shard, string) error
+		arriving []int
+	}{"Once": {writeOnce, []int{0, 1, 2}}, "a read": {read, []int{0, 1, 2}}, "a dropped shard": {writeOnce, []int{1, 2}}} {
+		t.Run(name, func(t *testing.T) {
+			each(t, []target{postgres15, mariadb}, func(t *testing.T, r *rig) {
+				stale, successors := r.twoOwners(3)
+				write := func(s *shards.Shard) error {
+					return shardsql.Tx(t.Context(), r.db, s, func(tx *sql.Tx) error { return insert(tx, s) })
+				}
+				require.NoError(t, write(successors[2]))
+				_, resume := r.pauseInTx(stale[0])
+				action := &worker.Action{Name: "b", Shard: (*worker.Shard)(successors[1])}
+				for _, i := range c.arriving {
+					action.Arrivals = append(action.Arrivals, fsm.Arrival{Shard: fmt.Sprint(i), Epoch: (*worker.Shard)(successors[i]).Epoch()})
+				}
+				require.NoError(t, c.act(worker.WithAction(t.Context(), action), r.db, successors[1], "b"))
+				before := r.writes()
+				require.Error(t, resume())
+				require.Equal(t, before, r.writes())
+				for _, s := range successors {
+					require.NoError(t, write(s))
+				}
+			})
+		})
+	}
 }
 
 func TestOnceRefusesWhatItWouldSkipOrRepeat(t *testing.T) {

@@ -42,6 +42,27 @@ def test_once_commits_once_for_each_name(store):
     assert store.values() == [0, 1, 2, 3]
 
 
+@pytest.mark.parametrize("read_only", [False, True])
+def test_an_action_excludes_the_former_owners_of_all_shards(store, read_only):
+    """Shard 0 has arrived without a claim, shard 1 was dropped, and shard 4 is newer than the action."""
+    former = [store.shard(1, "0", 0), store.shard(2, "1", 0)]
+    current = [store.shard(3, "2", 0), store.shard(5, "3", 0), store.shard(6, "4", 0)]
+    for value, shard in enumerate(former + current):
+        store.write(shard, value)
+    barrier = attempt(current[1], "b")
+    barrier._record.tokens = {"0": 4, "2": 3, "3": 5}
+    if read_only:
+        store.db.run(current[1], lambda tx: None, read_only=True)
+    else:
+        store.db.once(current[1], barrier, lambda tx: None)
+    for shard in former:
+        with pytest.raises(weir.NotOwner, match="FENCED"):
+            store.write(shard, 9)
+    for value, shard in enumerate([*current, store.shard(4, "0", 0)], 5):
+        store.write(shard, value)
+    assert store.values() == list(range(9))
+
+
 def test_once_refuses_what_it_would_skip_or_repeat(store):
     shard, other = store.shard(1), weir.sql.Database(store.connect)
     with pytest.raises(weir.WeirError, match="BARRIER_ONCE_MISUSED"):

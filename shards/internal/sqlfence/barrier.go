@@ -1,11 +1,15 @@
 package sqlfence
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
+	"strings"
 )
 
 // The fence excludes only the earlier owners of the same keys, but any shard can run a barrier's action. So the action also inserts a
@@ -13,6 +17,32 @@ import (
 
 // ErrOnceMisused means that a transaction of a barrier's action was refused, because it could be repeated or skipped wrongly.
 var ErrOnceMisused = errors.New("BARRIER_ONCE_MISUSED")
+
+// RevokeFormerOwners is [Claimer.Claim] for the action of a barrier, which relies on no shard writing. A successor can arrive before it has
+// used this database, and its paused predecessor could then still commit here. arrived has the token of each shard that has arrived.
+func (c Claimer) RevokeFormerOwners(ctx context.Context, arrived map[string]uint64) (locked []Row, err error) {
+	s, prefix := c.store, c.store.ownerRow("")
+	rows, err := s.read(ctx, s.hasPrefix(prefix)+s.expand(" AND cluster = ${cluster} AND claim = 0", nil))
+	if err != nil {
+		return nil, err
+	}
+	newest := slices.Max(slices.Collect(maps.Values(arrived)))
+	rows = slices.DeleteFunc(rows, func(r Row) bool {
+		// A shard without an arrival was dropped or replaced before the action, unless it is newer than all arrivals.
+		return r.Token == s.Token || r.Token >= cmp.Or(arrived[strings.TrimPrefix(r.Name, prefix)], newest)
+	})
+	for part := range slices.Chunk(rows, batch) {
+		var names, tokens []string
+		for _, r := range part {
+			names, tokens = append(names, r.Name), append(tokens, decimal(r.Token))
+		}
+		former := s.expand(formerCondition, values{"tokens": strings.Join(tokens, ", ")})
+		if locked, err := s.update(ctx, names, former, revokeAssignment); err != nil || len(locked) > 0 {
+			return locked, err
+		}
+	}
+	return nil, nil
+}
 
 // PrepareRecords creates the table of the records if it is missing.
 func (o *Owner) PrepareRecords(ctx context.Context, conn *sql.Conn) error {

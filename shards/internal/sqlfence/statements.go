@@ -16,6 +16,7 @@ VALUES (${row}, ${empty}, ${token}, 0, ${cluster}, ${group}, ${layout}, '0', 0, 
 	publishAssignment = `epoch = ${token}, claim = 0, run = ${layout}, session = ${worker}, released = 0`
 	revokeCondition   = `cluster = ${cluster} AND run = ${other_layout} AND epoch < ${token} AND claim = 0`
 	revokeAssignment  = `claim = 1`
+	formerCondition   = `cluster = ${cluster} AND epoch IN (${tokens}) AND claim = 0`
 )
 
 // readClaims is the statement of a confirmation.

@@ -1,6 +1,7 @@
 """Runs `Config.on_barrier` for a shard that has the leader's permission."""
 
 from collections.abc import Callable
+from operator import attrgetter
 from typing import Any
 
 from weir._arrival import Arrival, Barrier, Record, at_barrier
@@ -68,6 +69,7 @@ class Action:
         arrivals = self._order.arrivals
         # The barrier's number begins again in a new or restored group. Tokens never do.
         self._record = Record((max((a.token for a in arrivals), default=0) + self._order.key.at.ts * 1_000_003) % 2**63)
+        self._record.tokens = {a.shard: a.token for a in sorted(arrivals, key=attrgetter("token"))}
         barrier = Barrier(name, tuple(Arrival(a.shard, a.count, a.value) for a in arrivals), self._record)
 
         def in_thread(shard: Shard) -> object:

@@ -67,6 +67,8 @@ class Record:
     """Tells the barrier from others of its name."""
     has_namesake: bool = False
     """The action was skipped, because one of those others has committed it."""
+    tokens: dict[str, int] = field(default_factory=dict)
+    """The token with which each shard has arrived."""
 
 
 def check_name(name: str) -> None:

@@ -48,6 +48,23 @@ class Claimer:
                 break
         return locked
 
+    def revoke_former_owners(self, arrived: dict[str, int]) -> list[Row]:
+        """Is `claim` for the action of a barrier, which relies on no shard writing.
+
+        A successor can arrive before it has used this database, and its paused predecessor could then still commit
+        here. `arrived` has the token of each shard that has arrived.
+        """
+        link, prefix, newest = self._link, f"{self._shard.group}/", max(arrived.values(), default=0)
+        rows = self._read(self._has_prefix(prefix) + link.expand(" AND cluster = ${cluster} AND claim = 0"))
+        # A shard without an arrival was dropped or replaced before the action, unless it is newer than all arrivals.
+        former = [row for row in rows if self._token != row.token < arrived.get(row.name.removeprefix(prefix), newest)]
+        for start in range(0, len(former), BATCH):
+            part = former[start:start + BATCH]
+            condition = link.expand(sql.FORMER_CONDITION, tokens=", ".join(str(row.token) for row in part))
+            if locked := self._update([row.name for row in part], condition, sql.REVOKE_ASSIGNMENT):
+                return locked
+        return []
+
     def _note_claim(self) -> None:
         owner = self._link.owner
         if not owner.table.table:  # the claim has created it

@@ -12,6 +12,7 @@ PUBLISH_CONDITION = "cluster = ${cluster} AND epoch < ${token}"
 PUBLISH_ASSIGNMENT = "epoch = ${token}, claim = 0, run = ${layout}, session = ${worker}, released = 0"
 REVOKE_CONDITION = "cluster = ${cluster} AND run = ${other_layout} AND epoch < ${token} AND claim = 0"
 REVOKE_ASSIGNMENT = "claim = 1"
+FORMER_CONDITION = "cluster = ${cluster} AND epoch IN (${tokens}) AND claim = 0"
 READ_CLAIMS = """SELECT table_name, epoch, claim, cluster, session, ${read_only} FROM weir_shard_fence
 WHERE table_name IN (${rows}) OR (claim = 0 OR epoch > ${below})
   AND (table_name >= ${from} AND table_name < ${own_from} OR table_name >= ${own_to} AND table_name < ${to})"""
