@@ -337,7 +337,7 @@ func stopAll(group []*Process, timeout time.Duration) []string {
 	for _, p := range group {
 		wait.Go(func() {
 			p.ForbidStart() // a concurrent restart would outlive the cluster
-			if p.Running() && !p.Stop(timeout) {
+			if p.Running() && !p.stopOrDump(timeout) {
 				mu.Lock()
 				defer mu.Unlock()
 				late = append(late, p.Name)

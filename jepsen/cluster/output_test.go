@@ -32,3 +32,12 @@ func TestBlockedOutputStopsAWriterAndLosesNothing(t *testing.T) {
 	unblock()
 	require.Eventually(t, func() bool { return lines(p.LogFile) > before+5 }, time.Minute, 10*time.Millisecond)
 }
+
+func TestAProcessThatDoesNotStopIsAskedForItsStacks(t *testing.T) {
+	c := &Cluster{config: Config{Dir: t.TempDir(), Binary: "sh"}}
+	p := c.process(AgentRole, "n1", []string{"-c", "trap '' TERM; trap 'exit 2' ABRT; touch ready; while :; do sleep 0.01; done"})
+	require.NoError(t, p.Start())
+	require.Eventually(t, func() bool { _, err := os.Stat(c.Path("ready")); return err == nil }, time.Minute, 10*time.Millisecond)
+	require.Equal(t, []string{"n1"}, stopAll([]*Process{p}, 10*time.Millisecond))
+	require.Equal(t, "exit status 2", p.Incarnations()[0].Status)
+}

@@ -248,7 +248,26 @@ func (p *Process) Kill() (Incarnation, error) {
 
 // Stop sends SIGTERM, then SIGKILL after the timeout. It reports whether the process exited in time.
 func (p *Process) Stop(timeout time.Duration) bool {
-	gone, err := p.signal(syscall.SIGTERM)
+	if p.exitsAfter(syscall.SIGTERM, timeout) {
+		return true
+	}
+	_, _ = p.Kill() // it fails only if the process has exited meanwhile
+	return false
+}
+
+// stopOrDump is Stop for a process whose lateness is a bug. SIGABRT makes it write the stacks of its goroutines to its log.
+func (p *Process) stopOrDump(timeout time.Duration) bool {
+	if p.exitsAfter(syscall.SIGTERM, timeout) {
+		return true
+	}
+	if !p.exitsAfter(syscall.SIGABRT, time.Second) {
+		_, _ = p.Kill() // as in Stop
+	}
+	return false
+}
+
+func (p *Process) exitsAfter(s syscall.Signal, timeout time.Duration) bool {
+	gone, err := p.signal(s)
 	if err != nil {
 		return true
 	}
@@ -256,12 +275,8 @@ func (p *Process) Stop(timeout time.Duration) bool {
 	case <-gone:
 		return true
 	case <-time.After(timeout):
+		return false
 	}
-	gone, err = p.signal(syscall.SIGKILL)
-	if err == nil {
-		<-gone
-	}
-	return false
 }
 
 // Running reports whether the process is running.
