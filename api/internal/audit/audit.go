@@ -115,7 +115,8 @@ func (l *Log) Write(r *Record, now time.Time) {
 }
 
 func (r *Record) fields(size limits) []any {
-	fields := []any{"caller", nameOf(r.Caller)}
+	const mostKeys = 12
+	fields := append(make([]any, 0, 2*mostKeys), "caller", nameOf(r.Caller))
 	if r.Address != nil {
 		fields = append(fields, "address", r.Address.String())
 	}

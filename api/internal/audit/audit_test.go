@@ -60,3 +60,18 @@ func TestEveryCallThatMayHaveTakenEffectHasACompleteLine(t *testing.T) {
 	}
 	require.Equal(t, 6001, strings.Count(out.String(), "\n"))
 }
+
+// The filters for secrets allocate whenever their patterns run, which numbers and names must not cause.
+func TestDescribingAnAdmissionAllocatesLittle(t *testing.T) {
+	record := &audit.Record{Method: "AdmitOperator", RequestID: "r-1", Result: audit.OK, Index: 700, Request: &weirv1.AdmitOperatorRequest{
+		Header:   &weirv1.RequestHeader{By: "ann"},
+		Operator: &weirv1.OperatorSpec{Kind: weirv1.OperatorKind_OPERATOR_KIND_REMOVE, Dispatcher: 12345},
+	}}
+	var out bytes.Buffer
+	audit.New(hclog.NewNullLogger(), hclog.New(&hclog.LoggerOptions{Output: &out, DisableTime: true})).Write(record, time.Time{})
+	require.Equal(t, `[INFO]  call: caller=anonymous method=AdmitOperator request="operator.kind=OPERATOR_KIND_REMOVE operator.dispatcher=12345" `+
+		"request_id=r-1 result=OK index=700\n", out.String())
+
+	log := audit.New(hclog.NewNullLogger(), hclog.NewNullLogger())
+	require.LessOrEqual(t, testing.AllocsPerRun(100, func() { log.Write(record, time.Time{}) }), 20.0)
+}

@@ -1,7 +1,6 @@
 package audit
 
 import (
-	"fmt"
 	"math"
 	"strconv"
 	"strings"
@@ -23,12 +22,16 @@ func complete() limits {
 	return limits{request: math.MaxInt, value: redact.MaxLine, items: math.MaxInt}
 }
 
+// typicalRequest is enough bytes to describe most requests.
+const typicalRequest = 128
+
 // describe returns the fields of a request as PATH=VALUE. Each value is filtered by itself, so a secret hides no other field.
 func describe(request proto.Message, size limits) string {
 	if request == nil {
 		return ""
 	}
 	d := description{size: size}
+	d.Grow(typicalRequest)
 	d.message("", request.ProtoReflect())
 	return clip.Text(strings.TrimSpace(d.String()), size.request)
 }
@@ -43,8 +46,11 @@ func (d *description) message(prefix string, m protoreflect.Message) {
 	fields := m.Descriptor().Fields()
 	for i := range fields.Len() {
 		f := fields.Get(i)
+		if !m.Has(f) {
+			continue
+		}
 		switch path := prefix + string(f.Name()); {
-		case !m.Has(f), path == "header", path == "read":
+		case path == "header", path == "read":
 		case f.IsList():
 			d.list(path, f, m.Get(f).List())
 		case f.IsMap():
@@ -89,5 +95,7 @@ func (d *description) text(path, value string) {
 	if strings.Contains(value, " ") || !strconv.CanBackquote(value) {
 		value = strconv.Quote(value)
 	}
-	_, _ = fmt.Fprintf(d, "%s=%s ", path, value)
+	for _, part := range []string{path, "=", value, " "} {
+		_, _ = d.WriteString(part)
+	}
 }

@@ -31,6 +31,9 @@ var (
 
 // HoldsPassword reports whether a URI of any scheme, or a connection string of another syntax, contains a password.
 func HoldsPassword(uri string) bool {
+	if !strings.ContainsAny(uri, "=:@%") { // every form has one of these, and the patterns are slow
+		return false
+	}
 	place, query, _ := strings.Cut(uri, "?")
 	scheme := schemePrefix.FindString(uri)
 	if scheme == "sqlite:" || scheme == "wal2json:" { // a path may contain anything

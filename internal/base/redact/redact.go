@@ -42,6 +42,9 @@ func IsSecretName(name string) bool { return secretName.MatchString(name) }
 // Text replaces each secret, and keeps what follows it, which is usually the cause of an error. If the end of a secret is uncertain, the
 // rest of its line goes too. A private key takes all following lines with it. Filtering the result again changes nothing.
 func Text(text string) string {
+	if isBareWord(text) {
+		return text
+	}
 	if key := privateKey.FindStringIndex(text); key != nil {
 		return Text(text[:key[0]] + Placeholder)
 	}
@@ -67,6 +70,9 @@ func Truncated(text string, limit int) string {
 	return strings.Clone(clip.Text(text, limit))
 }
 
+// isBareWord reports whether a text has none of the separators by which secrets are recognized, and needs no truncation.
+func isBareWord(text string) bool { return len(text) <= MaxLine && !strings.ContainsAny(text, "=: \t@%") }
+
 // span is a part of a line.
 type span struct{ from, to int }
 
@@ -74,7 +80,7 @@ func cleanLine(line string) string {
 	if len(line) > MaxLine { // cut between words, since half a URI would not be recognized
 		return cleanLine(line[:strings.LastIndexByte(line[:MaxLine-len(Placeholder)], ' ')+1] + Placeholder)
 	}
-	if !strings.ContainsAny(line, "=: \t@%") {
+	if isBareWord(line) {
 		return line
 	}
 	line, result := cutResult(line)
