@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/cmd/weir/internal/terminal"
 	_ "github.com/weir-project/weir/internal/testing/oneprocessor"
 )
 
@@ -161,5 +162,19 @@ func TestAnUnfilteredLoggerLosesRecordsOnlyToAStalledOutput(t *testing.T) {
 		require.EqualValues(t, 4, log.Dropped())
 		close(out.resume)
 		log.Flush()
+	})
+}
+
+func TestASteadyLogReusesItsMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		out, record := terminal.LogWriter(New(io.Discard, Text, "info").queue), []byte("[INFO]  call: result=OK\n")
+		allocations := testing.AllocsPerRun(100, func() {
+			for range 100 {
+				_, _ = out.Write(record)
+			}
+			time.Sleep(batchDelay / 2)
+		})
+		require.Zero(t, allocations)
+		time.Sleep(2 * batchDelay)
 	})
 }

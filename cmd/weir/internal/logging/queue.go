@@ -88,7 +88,7 @@ func (q patientWriter) Write(record []byte) (int, error) {
 
 // drain writes batches until the queue is empty.
 func (q *queue) drain() {
-	for batch := q.nextBatch(); batch != nil; batch = q.nextBatch() {
+	for batch := q.nextBatch(nil); batch != nil; batch = q.nextBatch(batch) {
 		if written, err := q.out.Write(batch); err != nil {
 			q.mu.Lock()
 			q.dropped += countLines(batch[written:])
@@ -98,12 +98,13 @@ func (q *queue) drain() {
 	}
 }
 
-// nextBatch empties the queue. It returns nil, and marks the queue as drained, if there is nothing to write.
-func (q *queue) nextBatch() []byte {
+// nextBatch empties the queue, which continues in the memory of the batch that has been written. It returns nil, and marks the queue as
+// drained, if there is nothing to write.
+func (q *queue) nextBatch(written []byte) []byte {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	batch := q.waiting
-	q.waiting, q.stalled = nil, false
+	q.waiting, q.stalled = written[:0], false
 	if q.taken != nil {
 		close(q.taken)
 		q.taken = nil
@@ -112,11 +113,12 @@ func (q *queue) nextBatch() []byte {
 		batch = append(batch, q.notice(q.gap)...)
 		q.gap = 0
 	}
-	if batch == nil {
-		close(q.drained)
-		q.drained = nil
+	if len(batch) > 0 {
+		return batch
 	}
-	return batch
+	close(q.drained)
+	q.drained, q.waiting = nil, nil
+	return nil
 }
 
 // flush waits until the queue is empty, or for the timeout.

@@ -3,8 +3,10 @@
 package terminal
 
 import (
+	"bytes"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode"
@@ -28,8 +30,10 @@ func EscapeJSON(document string) string {
 
 func goEscape(char string) string { return strings.Trim(strconv.QuoteToASCII(char), `"`) }
 
+func mayNeedEscape[Char byte | rune](c Char) bool { return c < ' ' || c > '~' }
+
 func replace(text, keep string, escape func(char string) string) string {
-	if !strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' }) {
+	if !strings.ContainsFunc(text, mayNeedEscape) {
 		return text
 	}
 	var out strings.Builder
@@ -94,6 +98,9 @@ type logWriter struct{ w io.Writer }
 
 // Write implements io.Writer.
 func (l logWriter) Write(record []byte) (int, error) {
+	if !slices.ContainsFunc(bytes.TrimSuffix(record, []byte("\n")), mayNeedEscape) {
+		return l.w.Write(record)
+	}
 	if _, err := io.WriteString(l.w, EscapeRecord(string(record))); err != nil {
 		return 0, err
 	}
