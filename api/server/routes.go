@@ -33,9 +33,12 @@ type leaderRoute struct {
 // findLeader returns the route to the leader, and the servers on it.
 func (s *Server) findLeader() (leaderRoute, []fsm.ServerID) {
 	lead := s.host.Leadership()
+	if lead.Leading || lead.Leader == s.config.ID {
+		return leaderRoute{}, nil
+	}
 	contact, _ := s.replica.Contact()
 	switch {
-	case lead.Leading, lead.Leader == s.config.ID, contact && lead.Leader == "":
+	case contact && lead.Leader == "":
 		return leaderRoute{}, nil
 	case !contact && s.clocks.OwnMS()-s.lastContactMS.Load() < reach.BrokenAfter.Milliseconds():
 		return leaderRoute{}, nil // in an election, the probes still show the lost leader

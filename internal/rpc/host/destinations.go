@@ -1,6 +1,8 @@
 package host
 
 import (
+	"slices"
+
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
@@ -39,11 +41,11 @@ func (h *Host) checkDestinations(proposals []fsm.Proposal) error {
 	var check *destinationCheck
 	for i := range proposals {
 		operators := operatorsOf(proposals[i].Command)
-		if len(operators) == 0 {
+		if !slices.ContainsFunc(operators, hasDestination) {
 			continue
 		}
 		if check == nil {
-			view, _, ok := h.Replica.Local()
+			view, ok := h.Applied()
 			if !ok {
 				return nil // proposing fails too
 			}
@@ -71,6 +73,8 @@ func operatorsOf(command fsm.Command) []fsm.AdmitOperator {
 		return nil
 	}
 }
+
+func hasDestination(op fsm.AdmitOperator) bool { return op.To != "" || len(op.Targets) > 0 }
 
 type destination struct {
 	node       fsm.NodeName

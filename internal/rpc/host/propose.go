@@ -25,7 +25,7 @@ func (h *Host) Proposal(header *weirv1.RequestHeader, id string, command fsm.Com
 	if header.GetFingerprint() == "" {
 		return p
 	}
-	if view, _, ok := h.Replica.Local(); ok {
+	if view, ok := h.Applied(); ok {
 		if digest, applies := commands.CallerFingerprint(view, header, id); applies {
 			p.Level, p.Fingerprint = fsm.MinLevel, digest
 		}
@@ -95,7 +95,7 @@ func (h *Host) ProposeAll(ctx context.Context, proposals ...fsm.Proposal) ([]fsm
 
 // belowWindow reports whether the deduplication window has moved past a timestamp.
 func (h *Host) belowWindow(ms uint64) bool {
-	view, _, ok := h.Replica.Local()
+	view, ok := h.Applied()
 	return ok && ms < view.Meta().RequestFloorMS
 }
 
@@ -104,7 +104,7 @@ func (h *Host) stamped(proposals []fsm.Proposal) []fsm.Proposal {
 	out := slices.Clone(proposals)
 	var nowMS uint64
 	if slices.ContainsFunc(out, func(p fsm.Proposal) bool { return p.RequestTimeMS == 0 }) {
-		if view, _, ok := h.Replica.Local(); ok {
+		if view, ok := h.Applied(); ok {
 			nowMS = view.RequestTimeMS()
 		}
 	}
