@@ -94,8 +94,8 @@ func (c *Config) Validate() error {
 
 // Intervals and limits of the leader's loops. None is part of the protocol.
 const (
-	// reconcileEvery is the minimum interval at which the leader looks for new orders while the state changes. It does not
-	// apply after the leader's own proposals, which wake the loop at once.
+	// reconcileEvery is the interval at which the leader checks outstanding orders. It is also the longest time that a change of the
+	// state waits for a round; see awaitRound.
 	reconcileEvery = 20 * time.Millisecond
 	// retransmitEvery is the retransmission interval of outstanding orders.
 	retransmitEvery = 500 * time.Millisecond

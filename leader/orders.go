@@ -38,45 +38,44 @@ func (r *leaderTerm) reconcileLoop(ctx context.Context) error {
 			return err
 		}
 		loopOf(ctx).idle()
-		if outstanding {
-			changed = nil // retransmissions become due without a change
-		}
 		ended := r.cfg.Clock.Now()
-		r.awaitRound(ctx, t, changed, ended)
+		took := clock.MaxElapsed(began, ended)
+		t.Stop()
+		if outstanding || changed == nil { // retransmissions become due without a change
+			t.Reset(reconcileEvery)
+		}
+		r.awaitRound(ctx, t, changed, ended, min(restFactor*took, reconcileEvery))
 		factor := time.Duration(idleFactor)
 		if r.recent().ActiveNodeCount() >= manyNodes { // every round visits them all
 			factor *= idleFactor
 		}
-		if rest := min(factor*clock.MaxElapsed(began, ended), maxPlanRest) - clock.MaxElapsed(ended, r.cfg.Clock.Now()); rest > 0 {
+		if rest := min(factor*took, maxPlanRest) - clock.MaxElapsed(ended, r.cfg.Clock.Now()); rest > 0 {
 			_ = clock.Sleep(ctx, r.cfg.Timers, rest)
 		}
 	}
 	return nil
 }
 
-// awaitRound waits until the next round is due. A kick makes it due at once. Otherwise it is due when changed is closed, but no
-// earlier than reconcileEvery after the last round. If changed is nil, it is due after reconcileEvery.
-func (r *leaderTerm) awaitRound(ctx context.Context, t clock.Timer, changed <-chan struct{}, last clock.Reading) {
-	left := reconcileEvery
-	if changed != nil {
-		t.Stop()
+// awaitRound waits until the next round is due. A kick or the timer makes it due at once. A change of the state makes it due no earlier
+// than gap after the last round. The gap grows with the cost of that round, so an idle leader acts on a request at once, while a
+// stream of requests leaves it little time in rounds.
+func (r *leaderTerm) awaitRound(ctx context.Context, t clock.Timer, changed <-chan struct{}, last clock.Reading, gap time.Duration) {
+	for {
 		select {
 		case <-changed:
+		case <-t.C():
+			return
 		case <-r.kicked:
 			return
 		case <-ctx.Done():
 			return
 		}
-		left -= clock.MaxElapsed(last, r.cfg.Clock.Now())
+		left := gap - clock.MaxElapsed(last, r.cfg.Clock.Now())
 		if left <= 0 {
 			return
 		}
-	}
-	t.Reset(left)
-	select {
-	case <-t.C():
-	case <-r.kicked:
-	case <-ctx.Done():
+		changed = nil
+		t.Reset(left)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -44,6 +45,39 @@ func TestOrdersAreRetransmittedUntilTheStateChanges(t *testing.T) {
 		n.forget()
 		h.pass(5 * time.Second)
 		require.Empty(t, n.got(isOrders))
+	})
+}
+
+// The first order stays outstanding, so the loop is waiting for its timer when the second request is applied.
+func TestARequestIsOrderedAtOnceWhileOtherOrdersAreOutstanding(t *testing.T) {
+	inBubble(t, func(h *harness) {
+		h.log.hook(noScheduler())
+		h.feed("a", 2)
+		n := h.join("n1")
+		n.with(func() { n.ignoreOrders = true })
+		h.pass(time.Second)
+		for id := range fsm.DispatcherID(2) {
+			p := h.place(id+1, "n1")
+			h.pass(time.Millisecond)
+			require.Equal(h.t, 1, n.ordered()[orderKey{fsm.OrderStart, p}])
+		}
+	})
+}
+
+func TestAChangeWaitsForTheGapAfterARoundAndAKickDoesNot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const gap = 5 * time.Millisecond
+		r := &leaderTerm{cfg: &Config{Clock: clock.NewBubble()}, kicked: make(chan struct{}, 1)}
+		timer, changed := clock.SystemTimers{}.NewTimer(time.Hour), make(chan struct{})
+		close(changed)
+		wait := func() time.Duration {
+			began := time.Now()
+			r.awaitRound(t.Context(), timer, changed, r.cfg.Clock.Now(), gap)
+			return time.Since(began)
+		}
+		require.Equal(t, gap, wait())
+		r.kick()
+		require.Zero(t, wait())
 	})
 }
 
