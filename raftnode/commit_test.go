@@ -116,9 +116,11 @@ func TestGroupCommit_busy_clients_share_each_disk_write(t *testing.T) {
 		var group sync.WaitGroup
 		for i := range clients {
 			group.Go(func() {
-				for range rounds {
+				for round := range rounds {
 					time.Sleep(time.Duration(1+i) * 100 * time.Microsecond) // the round trip to the client
-					assert.NoError(t, raftnode.Outcome(leader.Node().Propose(t.Context(), tick())))
+					request := tick()
+					request.Request = fsm.RequestID(fmt.Sprint(i, "-", round))
+					assert.NoError(t, raftnode.Outcome(leader.Node().Propose(t.Context(), request)))
 				}
 			})
 		}
@@ -126,6 +128,21 @@ func TestGroupCommit_busy_clients_share_each_disk_write(t *testing.T) {
 		for id, m := range meters {
 			require.LessOrEqual(t, m.writes.Load(), int64(rounds+2), id)
 		}
+	})
+}
+
+func TestGroupCommit_does_not_wait_after_a_wave_of_reports(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, leader, _ := meteredCluster(t, 3, 5*time.Millisecond)
+		var nodes sync.WaitGroup
+		for i := range 10 {
+			nodes.Go(func() {
+				time.Sleep(time.Duration(i) * 100 * time.Microsecond) // all but the first share an entry
+				assert.NoError(t, raftnode.Outcome(leader.Node().Propose(t.Context(), tick())))
+			})
+		}
+		nodes.Wait()
+		require.Equal(t, 5*time.Millisecond, commitTime(t, leader))
 	})
 }
 

@@ -321,10 +321,13 @@ func (p *proposer) complete(ctx context.Context, f *inFlightEntry, verdicts []fs
 // Busy clients send their next request as soon as they have a response. If the next entry left at once, it would miss all clients
 // of f, and the clients would settle into two groups that take turns, each waiting for the other's commit. The proposer therefore
 // waits until as many new calls have arrived as f had, but for no longer than maxLinger.
+//
+// Only calls with a request id count. The others carry the reports of nodes, which come in waves, and a barrier or a move is waiting for
+// the entry after such a wave.
 func (p *proposer) linger(ctx context.Context, f *inFlightEntry) {
 	calls := 0
 	for _, item := range f.batch {
-		if item.slot == 0 {
+		if item.slot == 0 && item.proposal.Request != "" {
 			calls++
 		}
 	}
