@@ -9,11 +9,11 @@ import (
 	"github.com/weir-project/weir/bench/internal/results"
 )
 
-// clientCounts are the levels of concurrency, with the target for admissions.
+// clientCounts are the levels of concurrency, with the target for admissions. One client has none, because it only waits for the log store.
 var clientCounts = []struct {
 	clients int
 	target  float64
-}{{1, 1}, {16, 1.3}, {64, 2}, {256, 2.5}}
+}{{1, 0}, {16, 1.3}, {64, 2}, {256, 2.5}}
 
 const batchSize, batchClients = 1000, 8
 
