@@ -39,6 +39,8 @@ var workloads = []workload{
 	{"million-shards", weirMillionShards, nil},
 	{"groups", weirGroups, nil},
 	{"lag", weirLag, nil},
+	{"status", weirStatus, nil},
+	{"election-health", weirElectionHealth, nil},
 	{"fleet", weirFleet, etcdFleet},
 	{"restart", weirRestart, etcdRestart},
 	{"watch", weirWatch, nil},
@@ -89,7 +91,7 @@ func run(ctx context.Context) error {
 	flag.StringVar(&b.dir, "dir", os.TempDir(), "a directory on the disk to measure")
 	flag.DurationVar(&b.duration, "duration", time.Second, "the length of one measurement under load; idle ones take twice as long")
 	flag.IntVar(&b.clients, "clients", 0, "measure admissions only with 1, 16, 64 or 256 clients, for profiling")
-	flag.IntVar(&b.size, "size", 1_000_000, "dispatchers and keys in the restart and scaling workloads")
+	flag.IntVar(&b.size, "size", 1_000_000, "dispatchers and keys in the restart and scaling workloads, and shards in million-shards and status")
 	b.shape.addFlags()
 	flag.BoolVar(&b.profiles, "profiles", false, "have the servers of Weir serve profiles, two ports above their API")
 	flag.BoolVar(&b.keep, "keep", false, "keep the servers' data and log even after a success")
