@@ -74,12 +74,19 @@ const (
 	documentedUnknown = 2 * time.Second
 )
 
-// weirElectionHealth kills the leader, and measures how long its successor reports a group's health as unknown.
+// weirElectionHealth kills the leader, and measures how long its successor reports a group's health as unknown. The group has a count,
+// because health does not wait for the lags of named shards that were added recently.
 func weirElectionHealth(ctx context.Context, b *bench) error {
 	const workers = 4
 	return b.withFleet(ctx, func(ctx context.Context, f *fleet) error {
 		f.lag = shards.Lag{Measure: randomLags, Limit: time.Hour}
-		if err := f.placeShards(ctx, workers, workers*lagsPerWorker); err != nil {
+		for range workers {
+			f.start(ctx, new(shards.Process), "bench", workers*lagsPerWorker)
+		}
+		if err := f.awaitOwned(ctx, workers*lagsPerWorker); err != nil {
+			return err
+		}
+		if err := f.awaitQuiet(ctx); err != nil {
 			return err
 		}
 		if err := retry(ctx, "wait for the first lags", func(ctx context.Context) error { return requireHealthy(ctx, f.conn(0)) }); err != nil {

@@ -17,10 +17,7 @@ func weirLag(ctx context.Context, b *bench) error {
 		return beside.withFleet(ctx, func(ctx context.Context, reporting *fleet) error {
 			reporting.lag = shards.Lag{Measure: randomLags, Limit: time.Minute}
 			for _, f := range []*fleet{plain, reporting} {
-				if err := f.placeShards(ctx, shardWorkers, 10_000); err != nil {
-					return err
-				}
-				if err := f.awaitQuiet(ctx); err != nil {
+				if err := f.placeIdleShards(ctx, 10_000); err != nil {
 					return err
 				}
 			}
@@ -32,18 +29,21 @@ func weirLag(ctx context.Context, b *bench) error {
 	})
 }
 
-func (f *fleet) placeShards(ctx context.Context, workers, total int) error {
+func (f *fleet) placeIdleShards(ctx context.Context, total int) error {
 	if err := f.createNamedGroup(ctx, "bench"); err != nil {
 		return err
 	}
-	for range workers {
+	for range shardWorkers {
 		f.start(ctx, new(shards.Process), "bench", 0)
 	}
 	time.Sleep(time.Second) // the workers join first, so that no balancing follows
 	if err := f.addShards(ctx, total); err != nil {
 		return err
 	}
-	return f.awaitOwned(ctx, total)
+	if err := f.awaitOwned(ctx, total); err != nil {
+		return err
+	}
+	return f.awaitQuiet(ctx)
 }
 
 func randomLags(_ context.Context, owned []shards.Assignment) (map[string]time.Duration, error) {
