@@ -165,16 +165,16 @@ func TestAnUnfilteredLoggerLosesRecordsOnlyToAStalledOutput(t *testing.T) {
 	})
 }
 
-func TestASteadyLogReusesItsMemory(t *testing.T) {
+// A leader logs a burst after each commit, and the queue runs empty in between.
+func TestBurstsReuseTheQueuesMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		out, record := terminal.LogWriter(New(io.Discard, Text, "info").queue), []byte("[INFO]  call: result=OK\n")
 		allocations := testing.AllocsPerRun(100, func() {
 			for range 100 {
 				_, _ = out.Write(record)
 			}
-			time.Sleep(batchDelay / 2)
+			time.Sleep(3 * batchDelay)
 		})
-		require.Zero(t, allocations)
-		time.Sleep(2 * batchDelay)
+		require.LessOrEqual(t, allocations, 4.0, "only for starting the goroutine that writes")
 	})
 }

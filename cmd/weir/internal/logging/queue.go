@@ -10,6 +10,8 @@ import (
 const (
 	// queueBytes bounds the records that wait for the output. One more batch of that size can be in the middle of a write.
 	queueBytes = 4 << 20
+	// reusedBytes bounds the buffers that are kept, so that one flood does not hold memory for good.
+	reusedBytes = 256 << 10
 	// batchDelay is the pause after each write, so that a burst of records costs few system calls. An isolated record is
 	// written immediately.
 	batchDelay = 2 * time.Millisecond
@@ -27,6 +29,7 @@ type queue struct {
 
 	mu      sync.Mutex
 	waiting []byte
+	spare   []byte        // the last batch, whose memory is reused once it has been written
 	gap     uint64        // lines dropped after the waiting records
 	dropped uint64        // all lines that were dropped or could not be written
 	drained chan struct{} // closed when the goroutine that writes has finished; nil if none is running
@@ -88,7 +91,7 @@ func (q patientWriter) Write(record []byte) (int, error) {
 
 // drain writes batches until the queue is empty.
 func (q *queue) drain() {
-	for batch := q.nextBatch(nil); batch != nil; batch = q.nextBatch(batch) {
+	for batch := q.nextBatch(); batch != nil; batch = q.nextBatch() {
 		if written, err := q.out.Write(batch); err != nil {
 			q.mu.Lock()
 			q.dropped += countLines(batch[written:])
@@ -98,13 +101,16 @@ func (q *queue) drain() {
 	}
 }
 
-// nextBatch empties the queue, which continues in the memory of the batch that has been written. It returns nil, and marks the queue as
-// drained, if there is nothing to write.
-func (q *queue) nextBatch(written []byte) []byte {
+// nextBatch empties the queue. It returns nil, and marks the queue as drained, if there is nothing to write. The batch is valid until
+// the next call.
+func (q *queue) nextBatch() []byte {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	batch := q.waiting
-	q.waiting, q.stalled = written[:0], false
+	q.waiting, q.spare, q.stalled = q.spare[:0], batch, false
+	if cap(q.spare) > reusedBytes {
+		q.spare = nil
+	}
 	if q.taken != nil {
 		close(q.taken)
 		q.taken = nil
@@ -117,7 +123,7 @@ func (q *queue) nextBatch(written []byte) []byte {
 		return batch
 	}
 	close(q.drained)
-	q.drained, q.waiting = nil, nil
+	q.drained = nil
 	return nil
 }
 
