@@ -71,7 +71,9 @@ func Truncated(text string, limit int) string {
 }
 
 // isBareWord reports whether a text has none of the separators by which secrets are recognized, and needs no truncation.
-func isBareWord(text string) bool { return len(text) <= MaxLine && !strings.ContainsAny(text, "=: \t@%") }
+func isBareWord(text string) bool {
+	return len(text) <= MaxLine && !strings.ContainsAny(text, "=: \t@%")
+}
 
 // span is a part of a line.
 type span struct{ from, to int }
