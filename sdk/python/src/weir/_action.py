@@ -42,6 +42,9 @@ class Action:
             self.call.cancel_task()
         self._is_cancelled = True
 
+    def is_pending(self) -> bool:
+        return self.call is not None or self._meeting is not None
+
     def advance(self) -> None:
         if self.call:
             self.call.end_if_loop_is_closed()

@@ -1,9 +1,11 @@
 """The shards of one incarnation: "Orders" and "The running set" in docs/reference/protocol.md."""
 
 import math
+from collections import deque
 from dataclasses import dataclass
+from functools import cached_property, partial
 
-from weir._barriers import Barriers
+from weir._barriers import Barriers, pair_of
 from weir._config import check_count
 from weir._lease import Period, now
 from weir._runner import Handlers, Runner
@@ -18,6 +20,9 @@ MAX_PROGRESS_ENTRIES = 256
 # wait for the next round, so that they do not hold up a heartbeat.
 STARTS_FOR = 0.1
 RETRANSMIT_EVERY = 0.5
+# A handler that simply runs needs attention only for its deadlines and stalls. A sweep looks at all of those, and the
+# next is due after this time for each shard. A few hundred shards are thus still swept in every periodic round.
+SWEEP_REST, MAX_SWEEP_REST = 0.0002, 0.5
 STOP_CAUSES = {cause.value: cause for cause in StopCause}
 
 
@@ -46,6 +51,14 @@ class Placement:
     progress_sent: tuple[int, str, str, bool, str, int | None, bool] | None = None
     progress_sent_at: float = 0.0
     reached: int = 0  # for the watermark, as of the last heartbeat
+
+    @cached_property
+    def hash(self) -> int:
+        return pair_hash(self.dispatcher, self.epoch)
+
+    def is_settled(self) -> bool:
+        """Reports whether the handler runs, and the leader knows that."""
+        return self.in_running_set and self.runner is not None and self.runner.is_undisturbed()
 
     def stop(self, reason: str) -> None:
         if self.stop_reason is None:
@@ -97,7 +110,7 @@ class Placement:
 
 
 def set_hash(placements: list[Placement]) -> int:
-    return sum(pair_hash(p.dispatcher, p.epoch) for p in placements) & MASK
+    return sum(p.hash for p in placements) & MASK
 
 
 class Placements:
@@ -110,6 +123,12 @@ class Placements:
         warm_up = handlers.config.warm_up
         self._warm_ups = WarmUps(warm_up, handlers.caller, tenure.lease) if warm_up else None
         self._tracked: dict[tuple[int, int], Placement] = {}
+        # Each round visits the placements that are not settled, so that its cost does not grow with the others.
+        self._unsettled: dict[tuple[int, int], Placement] = {}
+        self._lost: deque[tuple[int, int]] = deque()  # any thread adds the pair whose ownership it has ended
+        self._visited: list[Placement] = []  # by the latest round
+        self._sweep_at = 0.0
+        self._period: Period | None = None  # of the latest round
         self._busy: set[str] = set()  # the names of the shards that have a runner
         self._min_term = 0
         self._min_index = 0
@@ -127,6 +146,9 @@ class Placements:
             self._on_order(order)
         for barrier in orders.barriers:
             self._barriers.obey(barrier)
+            if barrier.action == pb.BARRIER_ACTION_WRITE:
+                for pair in barrier.pairs:
+                    self._unsettle(pair_of(pair))
         if not orders.more:
             self._applied = (orders.term, orders.index)
 
@@ -141,10 +163,15 @@ class Placements:
         if order.kind in (pb.ORDER_KIND_START, pb.ORDER_KIND_STOP):
             pair = (order.dispatcher, order.epoch)
             placement = self._tracked.setdefault(pair, Placement(*pair, order.work))
+            self._unsettle(pair)
             if order.kind == pb.ORDER_KIND_STOP:
                 if placement.runner and not placement.runner.shard.stopping.is_set():
                     placement.runner.shard.stop_cause = STOP_CAUSES.get(order.stop_cause)
                 placement.stop("")
+
+    def _unsettle(self, pair: tuple[int, int]) -> None:
+        if placement := self._tracked.get(pair):
+            self._unsettled[pair] = placement
 
     def on_report_ack(self, ack: pb.ReportAck) -> None:
         for reported in ack.pairs:
@@ -158,7 +185,7 @@ class Placements:
                 continue
             placement.report = None
             if placement.ended:
-                del self._tracked[pair]
+                del self._tracked[pair], self._unsettled[pair]
                 self._min_term = max(self._min_term, ack.term)
                 self._min_index = max(self._min_index, ack.index)
 
@@ -184,6 +211,7 @@ class Placements:
             self._warm_ups.discard_all()
         for placement in self._tracked.values():
             placement.stop(reason)
+        self._unsettled.update(self._tracked)
 
     def runners(self) -> list[Runner]:
         """Any thread may call this."""
@@ -204,7 +232,8 @@ class Placements:
     def advance(self, period: Period) -> None:
         """Starts the placements that may start, and ends those whose handlers have returned."""
         first_start = math.inf
-        for placement in self._tracked.values():
+        self._visited = self._due(period)
+        for placement in self._visited:
             if not placement.ended and (not placement.runner or placement.runner.is_about_to_start()):
                 if placement.stop_reason is None and now() - first_start > STARTS_FOR:
                     continue
@@ -213,6 +242,18 @@ class Placements:
                     self._start(placement, period)
             if placement.runner:
                 self._follow(placement, placement.runner)
+        self._unsettled = {(p.dispatcher, p.epoch): p for p in self._visited if not p.is_settled()}
+
+    def _due(self, period: Period) -> list[Placement]:
+        """A lapse must stop every handler at once, also if a renewal has already followed it."""
+        while self._lost:
+            self._unsettle(self._lost.popleft())
+        has_lapsed = period is not self._period or not period.valid(self._tenure.max_write)
+        self._period = period
+        if not has_lapsed and now() < self._sweep_at:
+            return list(self._unsettled.values())
+        self._sweep_at = now() + min(SWEEP_REST * len(self._tracked), MAX_SWEEP_REST)
+        return list(self._tracked.values())
 
     def _start(self, placement: Placement, period: Period) -> None:
         work = placement.work
@@ -221,8 +262,10 @@ class Placements:
         elif work.shard in self._busy:
             placement.set_report(pb.PlacementReport(what=pb.REPORT_KIND_START_FAILED, reason="CLOSING"))
         elif period.valid(self._tenure.max_write):
-            shard = Shard(work, placement.epoch, Ownership(self._tenure, period, work.cursors, work.notes))
-            participant_of(shard).join(self._barriers, (placement.dispatcher, placement.epoch), work.barrier)
+            pair = (placement.dispatcher, placement.epoch)
+            ownership = Ownership(self._tenure, period, work.cursors, work.notes, partial(self._lost.append, pair))
+            shard = Shard(work, placement.epoch, ownership)
+            participant_of(shard).join(self._barriers, pair, work.barrier)
             warm_up = self._warm_ups.adopt(placement.dispatcher, work) if self._warm_ups else None
             placement.runner = Runner(self._handlers, shard, warm_up)
             self._busy.add(work.shard)
@@ -240,7 +283,7 @@ class Placements:
 
     def due_reports(self) -> list[pb.PlacementReport]:
         reports = self._warm_ups.advance() if self._warm_ups else []
-        for placement in self._tracked.values():
+        for placement in self._unsettled.values():
             if placement.report and placement.report_due <= now():
                 placement.report_due = now() + RETRANSMIT_EVERY
                 reports.append(placement.report)
@@ -250,7 +293,7 @@ class Placements:
         return pb.PairList(pairs=[pb.Pair(dispatcher=dispatcher, epoch=epoch) for dispatcher, epoch in self._tracked])
 
     def have_urgent_news(self) -> bool:
-        return any(placement.has_urgent_news() for placement in self._tracked.values())
+        return any(placement.has_urgent_news() for placement in self._visited)
 
     def have_lags_left(self, heartbeat: pb.Heartbeat) -> bool:
         """Reports whether the heartbeat just described had no room for the first lag of some shard."""
