@@ -13,6 +13,8 @@ type operatorStats struct {
 	movesFrom map[fsm.NodeName]int    // moves by origin, including those that have already stopped there
 	leaving   map[fsm.Incarnation]int // placements that are being stopped, removed or moved away
 	stopping  map[fsm.Incarnation]int // those of them that a move has ordered to stop
+	// reshardedKeys is the share of the group's keys that its reshards cover.
+	reshardedKeys float64
 	// changes holds, by changefeed name, how many running placements each node will gain or lose.
 	changes map[string]map[fsm.Incarnation]int
 	// running are the oldest moves.
@@ -95,8 +97,14 @@ func (c *operatorStats) add(view *fsm.View, op *fsm.Operator) {
 	}
 }
 
-func (c *operatorStats) addReshard(view *fsm.View, op *fsm.Operator) {
+// countReshard counts a split or a merge that creates some of a group's count shards.
+func (c *operatorStats) countReshard(children int, count uint32) {
 	c.reshards++
+	c.reshardedKeys += float64(children) / float64(count)
+}
+
+func (c *operatorStats) addReshard(view *fsm.View, op *fsm.Operator) {
+	c.countReshard(len(op.Children), op.Count)
 	for _, id := range op.Subjects() {
 		if row, _ := view.Dispatcher(id); row.Slot == op.ID && row.Phase != fsm.Absent {
 			c.leaving[row.Incarnation]++

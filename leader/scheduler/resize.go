@@ -8,7 +8,8 @@ import (
 )
 
 const (
-	// reshardsAtOnce limits a group's running splits and merges. Each keeps the state of its keys twice while it warms up.
+	// reshardsAtOnce limits a group's running splits and merges. Each keeps the state of its keys twice while it warms up. A large group
+	// may have more, up to one in childShare of its keys: every plan of a resize reads the whole group, so their number must not grow with it.
 	reshardsAtOnce = 16
 	// New shards that start together queue for their store, and their requests wait meanwhile. A plan therefore stops after the step that
 	// brings it to minChildrenPerPlan of them, or in a large group to one in childShare.
@@ -49,7 +50,10 @@ func (p *planner) resizeSteps() []fsm.ResizeStep {
 	return p.steps
 }
 
-func (p *planner) hasReshardRoom() bool { return p.room() > 0 && p.ops.reshards < reshardsAtOnce }
+func (p *planner) hasReshardRoom() bool {
+	isSmallPart := p.ops.reshards < reshardsAtOnce || p.ops.reshardedKeys < 1.0/childShare
+	return p.room() > 0 && isSmallPart
+}
 
 // resizeByLoad halves a hot shard, or merges a cold one with its other half. A rate is known only after a whole load window on one
 // placement, which keeps a new shard from changing again at once. It returns false if the plan can take no more.
@@ -121,6 +125,6 @@ func (p *planner) chooseTargets(step fsm.ResizeStep, count uint32) (command *fsm
 func (p *planner) proposeReshard(command *fsm.Reshard, why string) {
 	p.propose(command, why)
 	p.slots--
-	p.ops.reshards++
+	p.ops.countReshard(len(command.Targets), command.Count)
 	p.children += len(command.Targets)
 }
