@@ -21,9 +21,7 @@ func (x *Call) Poll(limit time.Duration, check func(context.Context, *client.Cli
 	}
 	ctx, cancel := context.WithTimeout(x.Context, limit)
 	defer cancel()
-	ticker := time.NewTicker(drainPoll)
-	defer ticker.Stop()
-	for printed := ""; ; {
+	for began, printed := time.Now(), ""; ; {
 		switch progress, err := check(ctx, api); {
 		case err == nil && progress == "":
 			return nil
@@ -36,12 +34,13 @@ func (x *Call) Poll(limit time.Duration, check func(context.Context, *client.Cli
 			return err
 		}
 		select {
-		case <-ticker.C:
+		case <-time.After(min(max(time.Since(began)/4, shortestPause), longestPause)):
 		case <-ctx.Done():
 			return cmp.Or(x.Err(), ErrPollTimeout)
 		}
 	}
 }
 
-// drainPoll is the polling interval of drain --wait.
-const drainPoll = 500 * time.Millisecond
+// Between these bounds, Poll pauses for a quarter of the time that it has waited. It thus adds little to a short wait, and sends few
+// requests during a long one.
+const shortestPause, longestPause = 20 * time.Millisecond, 500 * time.Millisecond

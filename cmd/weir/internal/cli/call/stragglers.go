@@ -96,7 +96,7 @@ func (x *Call) awaitHeartbeats(ctx context.Context, group string) {
 			silence := time.Duration(n.GetLease().GetHeardAgeMs()) * time.Millisecond
 			return n.GetFailsafeMs() > 0 && n.GetPlacements() > 0 && (n.GetLease() == nil || silence >= waited) && silence < heartbeatWait
 		}
-		if !slices.ContainsFunc(nodes, inDoubt) || clock.Sleep(ctx, clock.SystemTimers{}, drainPoll/2) != nil {
+		if !slices.ContainsFunc(nodes, inDoubt) || clock.Sleep(ctx, clock.SystemTimers{}, longestPause/2) != nil {
 			return
 		}
 	}
