@@ -2,19 +2,24 @@ package group
 
 import (
 	"cmp"
-	"context"
+	"iter"
 	"slices"
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
 )
 
-// loadsPerSecond returns the recent load of a group's busy shards, by their ids. A worker's certificate may list the shards but not their
-// loads, and gets none.
-func loadsPerSecond(ctx context.Context, x *call.Call, api *client.Client, group string) (map[uint64]uint64, error) {
-	loads := map[uint64]uint64{}
-	for d, err := range api.Dispatchers(ctx, &weirv1.ListDispatchersRequest{Read: x.Read(), Changefeed: group, PageSize: largestPage}) {
+// loadsPerSecond returns the recent load of the busy ones among some shards, by their ids. It reads the group's dispatchers, which are in
+// the order of those ids, only as far as it needs to. A worker's certificate may list the shards but not their loads, and gets none.
+func loadsPerSecond(shards []*weirv1.Shard, dispatchers iter.Seq2[*weirv1.Dispatcher, error]) (map[uint64]uint64, error) {
+	loads, last := map[uint64]uint64{}, uint64(0)
+	for _, shard := range shards {
+		last = max(last, shard.GetDispatcher())
+	}
+	if last == 0 {
+		return loads, nil
+	}
+	for d, err := range dispatchers {
 		if client.Reason(err) == "PERMISSION_DENIED" {
 			break
 		}
@@ -23,6 +28,9 @@ func loadsPerSecond(ctx context.Context, x *call.Call, api *client.Client, group
 		}
 		if d.GetLoadPerSecond() > 0 {
 			loads[d.GetId()] = d.GetLoadPerSecond()
+		}
+		if d.GetId() >= last {
+			break
 		}
 	}
 	return loads, nil

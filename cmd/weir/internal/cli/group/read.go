@@ -186,7 +186,11 @@ func (c *groupShards) Run(x *call.Call) error {
 		if err != nil {
 			return err
 		}
-		loads, err := loadsPerSecond(ctx, x, api, c.Group)
+		req := &weirv1.ListDispatchersRequest{Read: x.Read(), Changefeed: c.Group, PageSize: largestPage}
+		if !c.NotRunning { // the shards are the group's first ones
+			req.PageSize = uint32(min(len(all), largestPage))
+		}
+		loads, err := loadsPerSecond(all, api.Dispatchers(ctx, req))
 		if err != nil {
 			return err
 		}
