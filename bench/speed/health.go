@@ -36,28 +36,38 @@ func weirStatus(ctx context.Context, b *bench) error {
 	})
 }
 
-// compareStatus lets the two requests take turns, and adds up their costs, because a garbage collection can cost as much as either.
 func (w *weirCluster) compareStatus(ctx context.Context) error {
-	const turns = 3
 	const target = 1.1 // one evaluation, and the command's other requests
-	leader := w.processes[w.leader]
-	var evaluations, statuses time.Duration
-	for range turns {
-		began := cpuTime(leader)
-		if _, err := weirv1.NewGroupsClient(w.conn(0)).ListGroups(ctx, &weirv1.ListGroupsRequest{}); err != nil {
-			return fmt.Errorf("list the groups: %w", err)
-		}
-		listed := cpuTime(leader)
-		if err := w.runStatus(ctx); err != nil {
-			return err
-		}
-		evaluations += listed - began
-		statuses += cpuTime(leader) - listed
+	evaluation, err := w.leaderCPU(ctx, w.listGroups)
+	if err != nil {
+		return err
 	}
-	w.record(cost("status: leader CPU for one evaluation of "+humanize.Comma(int64(w.size))+" shards", "ms", 0), milliseconds(evaluations/turns))
-	w.record(cost("status: leader CPU for weir status", "ms", 0), milliseconds(statuses/turns))
-	w.record(cost("status: the same against one evaluation", "times", target), float64(statuses)/float64(evaluations))
+	status, err := w.leaderCPU(ctx, w.runStatus)
+	if err != nil {
+		return err
+	}
+	w.record(cost("status: leader CPU for one evaluation of "+humanize.Comma(int64(w.size))+" shards", "ms", 0), milliseconds(evaluation))
+	w.record(cost("status: leader CPU for weir status", "ms", 0), milliseconds(status))
+	w.record(cost("status: the same against one evaluation", "times", target), float64(status)/float64(evaluation))
 	return nil
+}
+
+// leaderCPU returns the mean cost of a request that is repeated. The leader collects garbage about once in two evaluations, so if two
+// kinds of request took turns, one of them would pay for all collections.
+func (w *weirCluster) leaderCPU(ctx context.Context, request func(context.Context) error) (time.Duration, error) {
+	const repeats = 6
+	began := cpuTime(w.processes[w.leader])
+	for range repeats {
+		if err := request(ctx); err != nil {
+			return 0, err
+		}
+	}
+	return (cpuTime(w.processes[w.leader]) - began) / repeats, nil
+}
+
+func (w *weirCluster) listGroups(ctx context.Context) error {
+	_, err := weirv1.NewGroupsClient(w.conn(0)).ListGroups(ctx, &weirv1.ListGroupsRequest{})
+	return err
 }
 
 func (w *weirCluster) runStatus(ctx context.Context) error {
