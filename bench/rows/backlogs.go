@@ -14,6 +14,8 @@ type scriptedBacklog struct {
 	atBoth, atSource []string
 	// transaction is PL/pgSQL. The variable i counts the transactions from 1.
 	transaction string
+	// firstRow, if set, is a condition that holds at the sink once a row of the first transaction has arrived.
+	firstRow string
 }
 
 // tpcbBacklog is pgbench's TPC-B transaction, at scale 10 by default. t0 to t3 are the accounts, tellers, branches and history,
@@ -44,6 +46,7 @@ func tpcbBacklog(ctx context.Context, b *testbed, r replicator, sink role) (figu
 			UPDATE t2 SET n = n + delta WHERE id = branch;
 			INSERT INTO t3 VALUES (i, delta, NULL, teller, branch, account, now());
 		END`, accounts, tellers, branches),
+		firstRow: "EXISTS (SELECT FROM t3 WHERE id = 1)",
 	}
 	return script.measure(ctx, b, r, sink)
 }
@@ -65,7 +68,8 @@ func ordinaryBacklog(ctx context.Context, b *testbed, r replicator, sink role) (
 	return script.measure(ctx, b, r, sink)
 }
 
-// measure returns the time from the command that resumes replication until every table at the sink has caught up.
+// measure returns the times from the command that resumes replication until the sink has its first row, and until every table there
+// has caught up.
 func (s *scriptedBacklog) measure(ctx context.Context, b *testbed, r replicator, sink role) (_ figures, err error) {
 	from, err := b.newDB(ctx, source, s.tables)
 	if err != nil {
@@ -83,6 +87,12 @@ func (s *scriptedBacklog) measure(ctx context.Context, b *testbed, r replicator,
 		began := time.Now()
 		if err := r.resume(ctx); err != nil {
 			return err
+		}
+		if s.firstRow != "" {
+			if err := to.await(ctx, s.firstRow); err != nil {
+				return err
+			}
+			f["first"] = time.Since(began).Seconds()
 		}
 		if err := catchUp(ctx, from, to, -3); err != nil {
 			return err

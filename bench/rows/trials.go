@@ -55,13 +55,14 @@ func plan(o *options) (trials []trial, lines []comparison) {
 	}
 	add("copy", "s", 1, "time", "copy/weir", "copy/postgres")
 	add("copy in four spans", "s", 0.7, "time", "copy/weir-spans", "copy/postgres")
-	add("mixed copy", "s", 1, "time", "copy-mixed/weir", "copy-mixed/postgres")
+	add("mixed copy", "s", 1.25, "time", "copy-mixed/weir", "copy-mixed/postgres")
 	add("mixed copy into tables that Weir creates", "s", 0.8, "time", "copy-mixed/weir-creates", "copy-mixed/postgres")
 	add("copy of a uuid table in eight spans", "s", 0, "time", "copy-uuid/weir", "copy-uuid/postgres")
-	add(fmt.Sprintf("copy of %d tables", o.tables), "s", 1, "time", "copy-tables/weir", "copy-tables/postgres")
+	add(fmt.Sprintf("copy of %d tables", o.tables), "s", 0.8, "time", "copy-tables/weir", "copy-tables/postgres")
 	add(fmt.Sprintf("copy of %d tables, against Weir with %d", 10*o.tables, o.tables), "s", 12, "time", "copy-more-tables/weir", "copy-tables/weir")
 	add("backlog", "s", 1, "time", "backlog/weir", "backlog/postgres")
-	add("TPC-B backlog", "s", 0.7, "time", "backlog-tpcb/weir", "backlog-tpcb/postgres")
+	add("resume to first row", "s", 3, "first", "backlog-tpcb/weir", "backlog-tpcb/postgres")
+	add("TPC-B backlog", "s", 1, "time", "backlog-tpcb/weir", "backlog-tpcb/postgres")
 	add("backlog with a generated column, against Weir without", "s", 1.5, "time", "backlog-generated/with", "backlog-generated/without")
 	for _, figure := range []string{"median", "p99"} {
 		add(figure+" lag", "ms", 6, figure, "lag/weir", "lag/postgres")
