@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"sync"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weir-project/weir/dispatcher"
@@ -17,6 +19,37 @@ import (
 type backend struct {
 	hasRealPID                   bool // the process id that the client got in the handshake is the backend's
 	serverStart, start, observed int64
+}
+
+// errMadeUpPID means that the process id of the handshake is not the backend's.
+var errMadeUpPID = errors.New("the server has sent a made-up process id")
+
+// connectDirect opens a session, unless a pooler is in front of the host. A real process id rules that out, so only other hosts need
+// the further connections of checkDirect. gateways has the configurations that have passed it.
+func connectDirect(ctx context.Context, config *pgx.ConnConfig, gateways *sync.Map) (replica.Session, error) {
+	if _, isGateway := gateways.Load(config); !isGateway {
+		s, err := connect(ctx, config, requireRealPID)
+		if !errors.Is(err, errMadeUpPID) {
+			return s, err
+		}
+		if err := checkDirect(ctx, &config.Config); err != nil {
+			return nil, err
+		}
+		gateways.Store(config, true)
+	}
+	return connect(ctx, config, nil)
+}
+
+// requireRealPID leaves no state in the session, which may be a pooler's.
+func requireRealPID(ctx context.Context, conn *pgconn.PgConn) error {
+	results, err := conn.Exec(ctx, "SELECT pg_catalog.pg_backend_pid()").ReadAll()
+	if err != nil {
+		return err
+	}
+	if len(results) != 1 || len(results[0].Rows) != 1 || string(results[0].Rows[0][0]) != fmt.Sprint(conn.PID()) {
+		return errMadeUpPID
+	}
+	return nil
 }
 
 // checkDirect rejects a connection pooler. A pooler's server sessions outlive their clients, so the sink's settings would

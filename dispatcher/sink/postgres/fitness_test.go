@@ -115,6 +115,20 @@ func TestPoolerIsRejectedButNotAGateway(t *testing.T) {
 	require.NoError(t, checkDirect(t.Context(), config))
 }
 
+func TestASessionAtTheServerItselfTakesOneConnection(t *testing.T) {
+	loc, err := parseURI(database.New(t, database.PostgreSQL).URL())
+	require.NoError(t, err)
+	connections := 0
+	loc.config.AfterConnect = func(context.Context, *pgconn.PgConn) error {
+		connections++
+		return nil
+	}
+	s, err := connectDirect(t.Context(), loc.config, new(sync.Map))
+	require.NoError(t, err)
+	require.NoError(t, s.Close())
+	require.Equal(t, 1, connections)
+}
+
 func TestPgBouncerIsRejected(t *testing.T) {
 	d := database.New(t, database.PostgreSQL)
 	for _, mode := range []string{"session", "transaction"} {

@@ -111,6 +111,7 @@ func (m metadataNames) qualify(statement string) string {
 		return statement
 	}
 	var qualified strings.Builder
+	qualified.Grow(len(statement))
 	var previous string
 	for rest := statement; rest != ""; {
 		token := firstToken(rest)
@@ -140,9 +141,11 @@ func firstToken(text string) string {
 		}
 		return text
 	}
-	end := strings.IndexAny(text, " \t\n\"'(),;")
-	if end < 0 {
-		return text
+	for end := range len(text) { // strings.IndexAny would build its set of bytes again for each token
+		switch text[end] {
+		case ' ', '\t', '\n', '"', '\'', '(', ')', ',', ';':
+			return text[:max(end, 1)]
+		}
 	}
-	return text[:max(end, 1)]
+	return text
 }

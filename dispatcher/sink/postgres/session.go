@@ -27,10 +27,15 @@ type session struct {
 }
 
 // connect opens a session that formats values like the source, commits durably and ends when the agent disappears. It
-// skips settings that an older server lacks.
-func connect(ctx context.Context, config *pgx.ConnConfig) (*session, error) {
+// skips settings that an older server lacks. If accept is not nil, it can reject the connection before anything is set.
+func connect(ctx context.Context, config *pgx.ConnConfig, accept func(context.Context, *pgconn.PgConn) error) (*session, error) {
 	s := &session{}
 	prepare := func(ctx context.Context, conn *pgx.Conn) (err error) {
+		if accept != nil {
+			if err := accept(ctx, conn.PgConn()); err != nil {
+				return errors.Join(err, conn.Close(ctx))
+			}
+		}
 		s.metadata, err = securePath(ctx, conn)
 		if err != nil {
 			return errors.Join(fmt.Errorf("prepare session: %w", err), conn.Close(ctx))

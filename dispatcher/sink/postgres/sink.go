@@ -42,7 +42,7 @@ func New(cfg Config) (*Sink, error) {
 				return &pgconn.CancelRequestContextWatcherHandler{Conn: conn, DeadlineDelay: cmp.Or(cfg.Patience, replica.DefaultPatience)}
 			}
 		}
-		var direct sync.Map // the hosts that have no pooler in front
+		var gateways sync.Map // the hosts that make up process ids, but have no pooler in front
 		return &replica.Server{
 			Description: loc.describe(), Ledger: loc.ledger, CheckPrivileges: loc.checkPrivileges, CheckSettings: loc.checkSettings,
 			ExplainRefusal: func(err error) (preflight.Problem, bool) { return loc.explainRefusal(uri, err) },
@@ -55,13 +55,7 @@ func New(cfg Config) (*Sink, error) {
 			CheckNew: checkEncoding, CheckNotSource: checkNotSource,
 			Dial: func(ctx context.Context) (replica.Session, error) {
 				return libpq.Connect(ctx, loc.hosts, func(config *pgx.ConnConfig) (replica.Session, error) {
-					if _, checked := direct.Load(config); !checked {
-						if err := checkDirect(ctx, &config.Config); err != nil {
-							return nil, err
-						}
-						direct.Store(config, true)
-					}
-					return connect(ctx, config)
+					return connectDirect(ctx, config, &gateways)
 				})
 			},
 		}, nil
