@@ -3,6 +3,7 @@ package dispatcher
 import (
 	"context"
 	"fmt"
+	"sync"
 
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
@@ -20,6 +21,8 @@ type sourceConn struct {
 	sourceID fsm.SourceID // that of the order, unless another table has taken its place
 	timeline Timeline
 	released chan fsm.Position // the latest watermark, up to which the source may discard its log
+
+	preparing sync.WaitGroup // see prepareRead
 }
 
 // open starts reading at the worker's position. That may precede the sink's resume position, because the barriers in

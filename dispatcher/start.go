@@ -33,7 +33,7 @@ const (
 var errStartTimeout = errors.New("start timed out")
 
 // start waits for the gate, opens the sink, claims the span and opens the source. The source comes last because it needs the
-// resume position that the claim returns.
+// resume position that the claim returns, but a [Preparer] can do part of its work earlier.
 func (w *worker) start(hard, soft context.Context) *exitStatus {
 	cfg := &w.node.cfg
 	if end := w.checkSchemes(); end != nil {
@@ -56,7 +56,14 @@ func (w *worker) start(hard, soft context.Context) *exitStatus {
 	defer cancel()
 	timedHard, cancelHard := context.WithTimeoutCause(hard, cfg.Limits.StartTimeout, errStartTimeout)
 	defer cancelHard()
+	preparer := w.source.preparer()
+	if preparer != nil {
+		defer preparer.KeepConnections(w.work.Source)()
+	}
 	end := w.openSink(timed)
+	if end == nil && preparer != nil {
+		w.source.prepareRead(soft, preparer)
+	}
 	if end == nil {
 		end = w.claims.claim(timedHard, timed)
 	}

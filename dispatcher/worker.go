@@ -95,6 +95,7 @@ func (w *worker) Run(hard, soft context.Context) noderuntime.FinalReport {
 	w.setPhase(PhaseClosing)
 	w.placement.Drop()
 	w.sink.closeWriter()
+	w.source.preparing.Wait()
 	if w.batch.prefetch != nil {
 		w.batch.prefetch.close()
 	}

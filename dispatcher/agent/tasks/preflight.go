@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/changefeed/feeduri"
 	"github.com/weir-project/weir/dispatcher/changefeed/taskreason"
 	"github.com/weir-project/weir/dispatcher/internal/preflight"
+	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/dispatcher/sink/sqlite"
 	"github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/fsm"
@@ -44,6 +46,9 @@ type check struct {
 func runCheck(ctx context.Context, task *weirv1.Task, onAgent bool) (*weirv1.TaskResult, error) {
 	if err := checkOptions(task); err != nil {
 		return nil, err
+	}
+	if fsm.HasSlot(task.GetSource()) {
+		defer new(postgres.Source).KeepConnections(task.GetSource())()
 	}
 	c := &check{task: task, purpose: task.GetPreflight().GetPurpose(), onAgent: onAgent, columns: map[dispatcher.TableName][]string{}}
 	steps := []func(context.Context) error{c.planTables, c.checkSource, c.checkSink}
@@ -204,6 +209,8 @@ func (c *check) checkSink(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	existingRows, stop := c.lookForRows(ctx)
+	defer stop()
 	limited, cancel := checkContext(ctx)
 	defer cancel()
 	tables := c.columns
@@ -232,13 +239,29 @@ func (c *check) checkSink(ctx context.Context) error {
 	case c.purpose == toReplaceSink:
 		c.checkReplica(ctx, sink, unreachable)
 	case !unreachable && !c.sourceFailed:
-		err = checkExistingRows(ctx, task, namesOf(c.specs))
+		err = existingRows()
 	}
 	if _, rejected := errors.AsType[*dispatcher.StopError](err); rejected {
 		c.problems = append(c.problems, problemOf(err))
 		return nil
 	}
 	return err
+}
+
+// lookForRows returns a function that has the result of checkExistingRows. That check takes several queries for each table, so at a
+// server it runs beside the sink's other checks. In a SQLite file, the two would lock each other out.
+func (c *check) lookForRows(ctx context.Context) (result func() error, stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	result = sync.OnceValue(func() error { return checkExistingRows(ctx, c.task, namesOf(c.specs)) })
+	var looking sync.WaitGroup
+	needed := c.purpose != toReplaceSink && !c.sourceFailed
+	if needed && session.SchemeOf(c.task.GetSink()) != sqlite.Scheme {
+		looking.Go(func() { _ = result() }) // a second call returns the error
+	}
+	return result, func() {
+		cancel()
+		looking.Wait()
+	}
 }
 
 func (c *check) addSinkProblem(p preflight.Problem) {

@@ -119,6 +119,7 @@ func TestABacklogWakesReadersInBursts(t *testing.T) {
 		require.NoError(t, s.put(line, true, nil))
 		return s.notify != before
 	}
+	require.True(t, commit(0, s.keep/readAheadDivisor/2), "the first burst does not wait")
 	require.False(t, commit(0, 1))
 	require.True(t, commit(0, s.keep/readAheadDivisor/2))
 	require.True(t, commit(s.session.sentMS, 1), "a recent transaction does not wait")

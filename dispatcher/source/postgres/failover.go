@@ -69,6 +69,7 @@ type placementTimeline struct {
 	history           *timelineHistory
 	incarnations      incarnations
 	horizon, retained atomic.Uint64
+	began             atomic.Uint64 // see Source.startOf
 
 	// note and end, the end of the WAL when the placement started, stand in for the mark that releases 0.1.0 and 0.2.0 omit.
 	note publicationNote
@@ -84,6 +85,7 @@ func (s *Source) Timeline(ctx context.Context, spec dispatcher.SourceSpec) (disp
 		return nil, err
 	}
 	t := &placementTimeline{loc: &loc}
+	t.began.Store(s.moments.now())
 	name := SlotName(spec.Cluster, spec.Changefeed)
 	var server serverIdentity
 	err = loc.query(ctx, "identify the server", func(conn *pgconn.PgConn) (err error) {

@@ -98,13 +98,26 @@ func (l *location) checkTrigger(ctx context.Context, conn *pgconn.PgConn, plugin
 		return nil
 	}
 	have, err := readInstallation(ctx, conn)
+	if err != nil {
+		return l.translateError(findTriggers, err)
+	}
+	return l.checkInstallation(ctx, conn, &have, plugin)
+}
+
+const findTriggers = "look for the event trigger"
+
+// checkInstallation is checkTrigger for a caller that has read the installation.
+func (l *location) checkInstallation(ctx context.Context, conn *pgconn.PgConn, have *installation, plugin string) (err error) {
+	if l.ddl != ddlTriggers {
+		return nil
+	}
 	works := (plugin == pgoutput && have.catalog) || (plugin == wal2json && have.statements)
 	if works && have.recordsMessages {
 		works, err = functionsAreIntact(ctx, conn)
 	}
 	switch {
 	case err != nil:
-		return l.translateError("look for the event trigger", err)
+		return l.translateError(findTriggers, err)
 	case !works:
 		return l.noEventTrigger()
 	default:

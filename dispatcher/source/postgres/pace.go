@@ -31,9 +31,11 @@ const backlogAge = 250 * time.Millisecond
 // Normally each commit wakes them. In a backlog, that would make each dispatcher write a few rows at a time, and the sink spend
 // most of its time on statements and commits. Lines then accumulate up to half of the read-ahead. The server sends a keepalive
 // when it reaches the end of the WAL and in reply to each status update, which wakes the readers for the rest.
+//
+// A stream's first burst is not held back, because a dispatcher's first write has to check its table, and can do that meanwhile.
 func (s *stream) mustWake(t *bufferedLine) bool {
-	if s.inBacklog {
-		return s.unseen > s.keep/readAheadDivisor/2
+	if burst := s.keep / readAheadDivisor / 2; s.inBacklog && s.total > burst {
+		return s.unseen > burst
 	}
 	return t.commit || t.open == nil || s.unseen > notifyBytes
 }

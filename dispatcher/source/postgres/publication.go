@@ -79,7 +79,7 @@ func readNote(ctx context.Context, conn *pgconn.PgConn, name string) (note publi
 
 // readAnyNote is readNote for a publication that may not publish every kind of change.
 func readAnyNote(ctx context.Context, conn *pgconn.PgConn, name string) (note publicationNote, err error) {
-	rows, err := queryParams(ctx, conn, "SELECT obj_description(oid, 'pg_publication') FROM pg_publication WHERE pubname::text = $1", name)
+	rows, err := queryPrepared(ctx, conn, "SELECT obj_description(oid, 'pg_publication') FROM pg_publication WHERE pubname::text = $1", name)
 	if len(rows) > 0 && json.Unmarshal(rows[0][0], &note) != nil {
 		return publicationNote{}, err
 	}

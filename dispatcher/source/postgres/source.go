@@ -43,6 +43,7 @@ const (
 type Source struct {
 	cfg             Config
 	regroupInterval time.Duration // statusInterval, except in tests
+	moments         moments
 
 	mu        sync.Mutex
 	upstreams map[upstreamKey]*upstream

@@ -43,6 +43,23 @@ func definitionQuery() string {
 	).Replace(tableQuery)
 }
 
+// plainDefinitionQuery is definitionQuery without those queries, which take most of the time to plan and to start even if no row
+// needs them. Its result is complete for a table that [table.isPlain] accepts. A partition gets an empty parent, so that it is not.
+func plainDefinitionQuery() string {
+	return strings.NewReplacer(
+		"weir_source.spelling(a.atttypid)", "NULL",
+		"weir_source.structure(a.atttypid, a.atttypmod)", "NULL",
+		"weir_source.key_index(c.oid)", "NULL::oid",
+		"weir_source.parents(c.oid)", "'[{}]'::jsonb",
+	).Replace(tableQuery)
+}
+
+// isPlain reports whether a table has a primary key, only built-in types, and no parent to describe.
+func (t *table) isPlain() bool {
+	hasUserType := slices.ContainsFunc(t.Columns, func(c column) bool { return c.TypeOID >= firstUserOID })
+	return len(t.Key) > 0 && len(t.Parents) == 0 && !hasUserType
+}
+
 // table is a table's catalog entry.
 type table struct {
 	OID      uint32   `json:"oid"`
@@ -145,13 +162,29 @@ const inheritsQuery = `SELECT coalesce(jsonb_agg(jsonb_build_object('Schema', ns
 	WHERE inhrelid = table_oid AND p.relkind = 'r'`
 
 // tableColumns returns what parseTable needs to know of the table table_oid, as a select list.
-func tableColumns() string {
-	return "(" + definitionQuery() + "), row_security_active(table_oid), " + logsPartitions + ", " + ignoresIndexKeys + ", (" + inheritsQuery + ")"
+func tableColumns(definition string) string {
+	return "(" + definition + "), row_security_active(table_oid), " + logsPartitions + ", " + ignoresIndexKeys + ", (" + inheritsQuery + ")"
 }
+
+// The queries of readTable, for the table $1.$2.
+//
+//nolint:gochecknoglobals // they are constant, and take longer to assemble than to send
+var (
+	plainTableQuery = "SELECT " + tableColumns(plainDefinitionQuery()) + " FROM " + tableOID
+	fullTableQuery  = "SELECT " + tableColumns(definitionQuery()) + " FROM " + tableOID
+)
 
 // readTable loads a table from the catalog. It returns nil if the table does not exist.
 func readTable(ctx context.Context, conn *pgconn.PgConn, name fsm.TableRef) (*table, error) {
-	rows, err := queryPrepared(ctx, conn, "SELECT "+tableColumns()+" FROM "+tableOID, name.Schema, name.Name)
+	t, err := queryTable(ctx, conn, plainTableQuery, name)
+	if err != nil || t == nil || t.isPlain() {
+		return t, err
+	}
+	return queryTable(ctx, conn, fullTableQuery, name)
+}
+
+func queryTable(ctx context.Context, conn *pgconn.PgConn, query string, name fsm.TableRef) (*table, error) {
+	rows, err := queryPrepared(ctx, conn, query, name.Schema, name.Name)
 	if err != nil || len(rows) == 0 {
 		return nil, err
 	}

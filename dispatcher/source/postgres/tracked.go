@@ -104,10 +104,9 @@ const progressEvery = 1000
 func (s *Source) openTracked(
 	ctx context.Context, conn *pgconn.PgConn, loc *location, spec dispatcher.SourceSpec, slot *Slot,
 ) (dispatcher.Reader, error) {
-	if err := loc.checkTrigger(ctx, conn, pgoutput); err != nil {
-		return nil, err
-	}
-	installed, err := readTriggers(ctx, conn)
+	u := s.acquireUpstream(*loc, slot.Name, pgoutput)
+	timeline, _ := spec.Timeline.(*placementTimeline)
+	installed, err := s.checkTriggersSince(ctx, conn, u, s.startOf(timeline))
 	if !installed.catalog { // nothing would tell the cluster that another table has taken the name
 		spec.SourceID = 0
 	}
@@ -117,15 +116,14 @@ func (s *Source) openTracked(
 		now, oid, err = identifyTable(ctx, conn, &spec, slot.Name, installed.catalog)
 	}
 	if err != nil {
+		s.releaseUpstream(u)
 		return nil, err
 	}
-	u := s.acquireUpstream(*loc, slot.Name, pgoutput)
 	r := &trackedReader{
-		readerBase: readerBase{source: s, upstream: u}, spec: spec, oid: oid,
+		readerBase: readerBase{source: s, upstream: u, timeline: timeline}, spec: spec, oid: oid,
 		access: &tableAccess{upstream: u, name: spec.Table.Ref(), oid: uint32(spec.SourceID), catalog: installed.catalog},
 		read:   spec.Start, delivered: spec.Start, before: spool{dir: s.cfg.SpoolDir}, after: spool{dir: s.cfg.SpoolDir},
 	}
-	r.timeline, _ = spec.Timeline.(*placementTimeline)
 	r.access.timeline = r.timeline
 	u.standbys.unsupported.Store(serverVersion(conn) < failoverVersion)
 	var base uint64

@@ -80,7 +80,10 @@ type typeID struct {
 // because the catalog may have changed since. A type that has been dropped counts as text.
 func (u *upstream) typeName(ctx context.Context, sent *pglogrepl.RelationMessageColumn, known *table) (string, error) {
 	for i := range known.Columns {
-		if c := &known.Columns[i]; c.TypeOID == sent.DataType && c.Typmod == sent.TypeModifier && c.Structure != "" {
+		c := &known.Columns[i]
+		// The triggers of release 0.2.0 log no structure, and quote a built-in name if the application's session has asked for that.
+		described := c.Structure != "" || (c.TypeOID < firstUserOID && !strings.Contains(c.Type, `"`))
+		if described && c.TypeOID == sent.DataType && c.Typmod == sent.TypeModifier {
 			return c.declared(), nil
 		}
 	}

@@ -40,7 +40,7 @@ func (r *catalogReader) readDetails(ctx context.Context) error {
 		logged = "(SELECT definition FROM weir_source.changes WHERE table_id = table_oid AND origin = (SELECT weir_source.origin()) " +
 			"ORDER BY lsn DESC LIMIT 1)"
 	}
-	rows, err := queryParams(ctx, r.conn, "SELECT "+tableColumns()+", table_oid, "+logged+
+	rows, err := queryParams(ctx, r.conn, "SELECT "+tableColumns(definitionQuery())+", table_oid, "+logged+
 		", EXISTS (SELECT FROM pg_attribute WHERE attrelid = table_oid AND atthasmissing), "+recordedAt+", "+rebuiltAt+
 		" FROM unnest($1::oid[]) AS table_oid", oidArray(changed))
 	if err != nil {

@@ -26,6 +26,9 @@ type upstream struct {
 	pool      *connPool // the reference keeps idle connections open between the readers' queries
 	typeNames sync.Map  // typeID to string
 
+	offered      chan *stream // see offerStream
+	triggerCheck triggerCheck
+
 	sharing *sharingGroup // nil with wal2json
 
 	users int // guarded by Source.mu
@@ -40,7 +43,7 @@ type upstream struct {
 func newUpstream(loc location, anchor, plugin string, cfg Config) *upstream {
 	u := &upstream{
 		loc: loc, anchor: anchor, plugin: plugin, cfg: cfg, opening: make(semaphore, 1), sessions: make(semaphore, maxStreams),
-		pool: loc.openPool(),
+		pool: loc.openPool(), offered: make(chan *stream), triggerCheck: triggerCheck{turn: make(semaphore, 1)},
 	}
 	u.standbys = newStandbyGate(&u.loc)
 	u.snapshots = snapshotCache{upstream: u, sem: make(chan struct{}, 1)}
@@ -53,28 +56,50 @@ func (u *upstream) join(ctx context.Context, from fsm.Position, table uint32, al
 	if c := u.find(from, table, nil); c != nil {
 		return c, nil
 	}
-	if err := u.opening.acquire(ctx); err != nil {
-		return nil, err
+	select {
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	case s := <-u.offered:
+		defer u.opening.release()
+		return u.runStream(ctx, s, from, allowMissing)
+	case u.opening <- struct{}{}:
+		defer u.opening.release()
 	}
-	defer u.opening.release()
 	if c := u.find(from, table, nil); c != nil { // another reader may have opened a stream meanwhile
 		return c, nil
 	}
+	s, err := u.openStream(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return u.runStream(ctx, s, from, allowMissing)
+}
+
+// openStream returns a private stream that the caller must run or discard. The caller must hold u.opening.
+func (u *upstream) openStream(ctx context.Context) (*stream, error) {
 	if err := u.reserveStream(ctx); err != nil {
 		return nil, err
 	}
 	s, err := u.startStream(ctx)
 	if err != nil {
 		u.sessions.release()
-		return nil, err
 	}
+	return s, err
+}
+
+func (u *upstream) discard(s *stream) {
+	closeConn(s.session.conn)
+	u.sessions.release()
+}
+
+// runStream joins a stream from openStream, and begins to fill it.
+func (u *upstream) runStream(ctx context.Context, s *stream, from fsm.Position, allowMissing bool) (*cursor, error) {
 	if allowMissing {
 		from = from.Max(changelog.EventAt(s.floor))
 	}
 	c := s.join(from)
 	if c == nil {
-		closeConn(s.session.conn)
-		u.sessions.release()
+		u.discard(s)
 		return nil, u.loc.slotLost(u.anchor, fmt.Sprintf("begins at %d, after position %v", s.floor, from))
 	}
 	running, stop := context.WithCancelCause(context.WithoutCancel(ctx))
