@@ -15,9 +15,9 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// place begins the start of a placement, up to its claim.
-func (s *server) place(table string, start fsm.Position) dispatcher.SourceSpec {
-	spec := s.spec(table, start)
+// place begins the start of a placement of table t, up to its claim.
+func (s *server) place(start fsm.Position) dispatcher.SourceSpec {
+	spec := s.spec("t", start)
 	spec.Tracked = &dispatcher.Tracked{}
 	var err error
 	spec.Timeline, err = s.source.Timeline(s.t.Context(), spec)
@@ -44,7 +44,7 @@ func TestATriggerCheckServesOnlyThePlacementsThatBeganBeforeIt(t *testing.T) {
 	s := newServer(t)
 	s.exec("CREATE TABLE t (id int PRIMARY KEY)")
 	start := s.beginTracked("t")
-	first, second, third := s.place("t", start), s.place("t", start), s.place("t", start)
+	first, second, third := s.place(start), s.place(start), s.place(start)
 	requireRejected := func(spec dispatcher.SourceSpec, why string) {
 		_, err := s.source.Open(t.Context(), spec)
 		var stop *dispatcher.StopError
@@ -54,11 +54,11 @@ func TestATriggerCheckServesOnlyThePlacementsThatBeganBeforeIt(t *testing.T) {
 	s.open(first)
 	s.exec("ALTER EVENT TRIGGER weir_tables DISABLE")
 	s.open(second) // it makes no check of its own
-	requireRejected(s.place("t", start), "a later placement")
+	requireRejected(s.place(start), "a later placement")
 	requireRejected(third, "a check has failed meanwhile")
 
 	s.exec("ALTER EVENT TRIGGER weir_tables ENABLE ALWAYS")
-	s.open(s.place("t", start))
+	s.open(s.place(start))
 	s.exec("ALTER EVENT TRIGGER weir_tables DISABLE")
 	requireRejected(second, "a placement's second reader")
 }
@@ -81,7 +81,7 @@ func TestTheFirstReaderTakesThePreparedStream(t *testing.T) {
 	s := newServer(t)
 	s.source.cfg.Timers = endlessTimers{}
 	s.exec("CREATE TABLE t (id int PRIMARY KEY)")
-	spec := s.place("t", s.beginTracked("t"))
+	spec := s.place(s.beginTracked("t"))
 	s.exec("INSERT INTO t VALUES (1)")
 	s.awaitStreams(0)
 	done := s.prepareRead(t.Context(), spec)
@@ -96,7 +96,7 @@ func TestTheFirstReaderTakesThePreparedStream(t *testing.T) {
 func TestAPreparedStreamEndsWithItsPlacementOrItsOffer(t *testing.T) {
 	s := newServer(t)
 	s.exec("CREATE TABLE t (id int PRIMARY KEY)")
-	spec := s.place("t", s.beginTracked("t"))
+	spec := s.place(s.beginTracked("t"))
 	s.open(spec) // keeps the changefeed's count of streams, and joins none
 	s.source.PrepareRead(t.Context(), spec)
 	s.awaitStreams(0)
