@@ -187,9 +187,9 @@ func TestChangefeedsCannotFormACycle(t *testing.T) {
 	withAndWithoutAgent(t, func(t *testing.T, r *postgresRig) {
 		x, y, z := r.newSource(), r.newSource(), r.newSource()
 		r.expect(link("self", x, x, "--table a --existing-rows replace"), ExitUsage, "^weir: SINK_IS_SOURCE")
-		r.must(link("xy", x, y, "--table a"))
+		r.must(link("xy", x, y, "--table a --new-tables add"))
 		r.expect(link("yx", y, x, "--table a --start now --new-tables ignore"), ExitUsage, "CHANGEFEED_CYCLE.*changefeed xy.*public.a")
-		r.must(link("yz", y, z, "--table a"))
+		r.must(link("yz", y, z, "--table a --new-tables add"))
 		r.expect(link("zx", z, x, "--table a"), ExitUsage, "CHANGEFEED_CYCLE.*xy, then yz")
 
 		// Table b is in no other changefeed, but would join them when its replica is created.
