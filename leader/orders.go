@@ -92,6 +92,7 @@ func (r *leaderTerm) reconcile(now clock.Reading) (outstanding bool, _ error) {
 		return false, errors.New("the view is older than the term; it must contain the term's first entry")
 	}
 	r.planForNewShards(view)
+	r.planForStartedChangefeeds(view)
 	for _, c := range peers {
 		k := c.connected()
 		node, ok := view.NodeOf(c.inc)

@@ -123,6 +123,22 @@ func (r *leaderTerm) requestPlan() {
 	signal(r.planDue)
 }
 
+// planForStartedChangefeeds wakes the scheduler when a changefeed has been created or resumed, because its period would be a large
+// part of the time until the first row.
+func (r *leaderTerm) planForStartedChangefeeds(view *fsm.View) {
+	diff := fsm.Diff{Before: r.reconciled, After: view}
+	r.reconciled = view
+	if diff.Before == nil {
+		return
+	}
+	for feed := range diff.Changefeeds() {
+		if feed.Exists && feed.After.Status == fsm.ChangefeedRunning && feed.After.StatusAt != feed.Before.StatusAt {
+			r.requestPlan()
+			return
+		}
+	}
+}
+
 func (r *leaderTerm) plan(ctx context.Context) error {
 	requested := r.planRequested.Swap(false)
 	view := r.fresh()

@@ -25,6 +25,7 @@ type leaderTerm struct {
 	tracker       *fence.Tracker
 	planning      planning       // owned by scheduleLoop
 	earlyPlans    earlyPlans     // owned by reconcileLoop
+	reconciled    *fsm.View      // of the previous round; owned by reconcileLoop
 	kicked        chan struct{}  // wakes reconcileLoop
 	planDue       chan struct{}  // wakes scheduleLoop before its period has passed
 	served        sync.WaitGroup // sessions
