@@ -77,7 +77,9 @@ linters:
             - slices$
             - strconv$
             - strings$
+            - unicode$
             - unicode/utf8$
+            - golang.org/x/text/unicode/rangetable$
             - github.com/weir-project/weir/fsm
             - github.com/weir-project/weir/leader/policy/crashpolicy$
             - github.com/weir-project/weir/leader/policy/warmup$

@@ -72,14 +72,14 @@ func ParseToken(s string) (uint64, error) {
 	if !dotted {
 		v, err := strconv.ParseUint(s, 10, 63)
 		if err != nil {
-			return 0, fmt.Errorf("parse token %q: want GENERATION.SEQUENCE or a number below 2^63", s)
+			return 0, fmt.Errorf("parse token %s: want GENERATION.SEQUENCE or a number below 2^63", quote(s))
 		}
 		return v, nil
 	}
 	gen, gerr := strconv.ParseUint(g, 10, GenerationBits)
 	seq, serr := strconv.ParseUint(q, 10, SequenceBits)
 	if gerr != nil || serr != nil {
-		return 0, fmt.Errorf("parse token %q: want GENERATION.SEQUENCE", s)
+		return 0, fmt.Errorf("parse token %s: want GENERATION.SEQUENCE", quote(s))
 	}
 	return token(Generation(gen), seq), nil
 }

@@ -157,7 +157,7 @@ func (m *UpdatePolicy) merge(p Policy, scheduling bool) (*SetPolicy, error) {
 		case *bool:
 			*field, fits = s.Value == 1, s.Value <= 1
 		default:
-			return nil, fmt.Errorf("the policy has no limit %q", truncate(s.Name))
+			return nil, fmt.Errorf("the policy has no limit %s", quote(truncate(s.Name)))
 		}
 		if !fits {
 			return nil, fmt.Errorf("%d is out of range for %s", s.Value, s.Name)

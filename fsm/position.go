@@ -69,7 +69,7 @@ func ParsePosition(s string) (Position, error) {
 	num, stage, staged := strings.Cut(s, "/")
 	ts, err := strconv.ParseUint(num, 10, 64)
 	if err != nil {
-		return Position{}, fmt.Errorf("parse position %q: want TS or TS/STAGE with STAGE one of none, rows, ddl, sync", s)
+		return Position{}, fmt.Errorf("parse position %s: want TS or TS/STAGE with STAGE one of none, rows, ddl, sync", quote(s))
 	}
 	if !staged {
 		if ts == 0 {
@@ -82,5 +82,5 @@ func ParsePosition(s string) (Position, error) {
 			return Position{TS: ts, Stage: s}, nil
 		}
 	}
-	return Position{}, fmt.Errorf("parse position %q: unknown stage %q, want none, rows, ddl or sync", s, stage)
+	return Position{}, fmt.Errorf("parse position %s: unknown stage %s, want none, rows, ddl or sync", quote(s), quote(stage))
 }

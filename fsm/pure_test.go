@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -20,7 +21,7 @@ import (
 // pureImports lists the imports allowed in the state machine.
 var pureImports = []string{
 	"bufio", "bytes", "cmp", "encoding/binary", "encoding/hex", "errors", "fmt", "hash", "hash/crc64", "io", "iter", "maps", "math",
-	"math/bits", "slices", "strconv", "strings", "text/tabwriter", "unicode", "unicode/utf8",
+	"math/bits", "slices", "strconv", "strings", "text/tabwriter", "unicode", "unicode/utf8", "golang.org/x/text/unicode/rangetable",
 }
 
 // Rejects goroutines, channels, select and map iteration, which linters do not check, and imports of clocks, I/O,
@@ -33,6 +34,22 @@ func TestTheStateMachineIsPure(t *testing.T) {
 			t.Error(complaint)
 		}
 	}
+}
+
+// Go's tables of Unicode change with its releases, so text that can reach the state must not depend on them; see quote.go.
+func TestTheStateMachineDoesNotDependOnTheVersionOfUnicode(t *testing.T) {
+	dependsOnTables := regexp.MustCompile(`"[^"\n]*%#?q|strconv\.(Append)?(Quote|IsPrint|IsGraphic)|unicode\.|strings\.(ToLower|ToUpper|ToTitle|EqualFold)`)
+	names, err := filepath.Glob("*.go")
+	require.NoError(t, err)
+	var found []string
+	for _, name := range names {
+		source, err := os.ReadFile(name)
+		require.NoError(t, err)
+		if !strings.HasSuffix(name, "_test.go") && dependsOnTables.Match(source) {
+			found = append(found, name)
+		}
+	}
+	require.Equal(t, []string{"quote.go"}, found)
 }
 
 // packageDirs lists this package and all below it, so that new ones are checked too.

@@ -1,7 +1,5 @@
 package fsm
 
-import "strconv"
-
 // Span is the key range [Start, End) of a table, in order-preserving key bytes. An empty Start is the lowest key, an
 // empty End has no upper bound.
 type Span struct {
@@ -28,9 +26,9 @@ func (s Span) Valid() bool { return s.End == "" || s.Start < s.End }
 func (s Span) String() string {
 	end := "+inf"
 	if s.End != "" {
-		end = strconv.Quote(s.End)
+		end = quote(s.End)
 	}
-	return "[" + strconv.Quote(s.Start) + "," + end + ")"
+	return "[" + quote(s.Start) + "," + end + ")"
 }
 
 // Cut splits s at the given keys. It does not validate them; see [Tile].
