@@ -13,7 +13,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 90
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       # The fault runs create network namespaces and mount file systems. The databases keep their files in shared memory, and
       # killed processes leave orphans that an init process must reap.
       options: --privileged --init --shm-size 8g

@@ -1,5 +1,5 @@
 # Build in the repository's root directory: docker build -f deploy/docker/Dockerfile --build-arg VERSION=1.2.3 -t weir .
-FROM --platform=$BUILDPLATFORM golang:1.26 AS build
+FROM --platform=$BUILDPLATFORM golang:1.27 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
