@@ -11,7 +11,6 @@ import (
 
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
-	_ "github.com/weir-project/weir/internal/testing/oneprocessor"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -8,8 +8,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	_ "github.com/weir-project/weir/internal/testing/oneprocessor"
 )
 
 func TestRetryRateDoesNotGrowWithWaitingCalls(t *testing.T) {

@@ -13,7 +13,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/fence/clock"
-	_ "github.com/weir-project/weir/internal/testing/oneprocessor"
 )
 
 func TestElapsedErrsOnTheSafeSide(t *testing.T) {

@@ -33,7 +33,6 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/weir-project/weir/api/weirv1"
-	_ "github.com/weir-project/weir/internal/testing/oneprocessor"
 	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/service"
 	"github.com/weir-project/weir/shards/shardstest"

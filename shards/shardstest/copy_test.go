@@ -5,8 +5,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	_ "github.com/weir-project/weir/internal/testing/oneprocessor"
 )
 
 func TestTheExampleCanBeCopiedIntoAnotherModule(t *testing.T) {

@@ -24,7 +24,6 @@ import (
 	"github.com/weir-project/weir/api/internal/gateway"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/internal/base/identity/grpctls"
-	_ "github.com/weir-project/weir/internal/testing/oneprocessor"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -19,7 +19,6 @@ import (
 	"github.com/weir-project/weir/internal/base/identity/grpctls"
 	"github.com/weir-project/weir/internal/base/identity/identitytest"
 	"github.com/weir-project/weir/internal/rpc/apierror"
-	_ "github.com/weir-project/weir/internal/testing/oneprocessor"
 )
 
 func worker(group string) identity.Identity {

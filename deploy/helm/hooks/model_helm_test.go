@@ -17,7 +17,6 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/internal/base/identity"
-	_ "github.com/weir-project/weir/internal/testing/oneprocessor"
 )
 
 // world runs the real hooks and init containers against a model of Helm, Kubernetes and the servers, under fake time. It fails the

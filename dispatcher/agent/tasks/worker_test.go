@@ -15,7 +15,6 @@ import (
 	"github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
-	_ "github.com/weir-project/weir/internal/testing/oneprocessor"
 )
 
 // scriptedLeader responds to polls as the test says, and confirms every task but the one named obsolete.

@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/fence/clock"
-	_ "github.com/weir-project/weir/internal/testing/oneprocessor"
 )
 
 var errTimeout = errors.New("statement timeout")

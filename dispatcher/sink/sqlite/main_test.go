@@ -14,7 +14,6 @@ import (
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/internal/sinktest"
-	_ "github.com/weir-project/weir/internal/testing/oneprocessor"
 )
 
 // roleHold is a process that holds the write lock until it is killed.

@@ -17,7 +17,6 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/keycode"
 	"github.com/weir-project/weir/fsm"
-	_ "github.com/weir-project/weir/internal/testing/oneprocessor"
 )
 
 const shopLog = "../../../cmd/weir/internal/demo/shop.wal2json.ndjson.gz"

@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	_ "github.com/weir-project/weir/internal/testing/oneprocessor"
 )
 
 // site is a name server and a network in which every connection succeeds, except to 10.0.0.9, which drops packets.

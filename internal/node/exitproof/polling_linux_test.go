@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	_ "github.com/weir-project/weir/internal/testing/oneprocessor"
 )
 
 // Under fake time, two witnesses with equal periods stay in step, and the second would always find the record locked by the first.

@@ -18,7 +18,6 @@ import (
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/dialer"
 	"github.com/weir-project/weir/internal/node/exitproof"
-	_ "github.com/weir-project/weir/internal/testing/oneprocessor"
 )
 
 // The tests in this file run a workload that replicates nothing and has no Extension. The tests of package dispatcher cover the

@@ -14,7 +14,6 @@ import (
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/plane"
-	_ "github.com/weir-project/weir/internal/testing/oneprocessor" // every user of this package runs under synctest
 	"github.com/weir-project/weir/raftnode"
 )
 

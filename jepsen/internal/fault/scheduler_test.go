@@ -14,7 +14,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	_ "github.com/weir-project/weir/internal/testing/oneprocessor"
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/history"
 	"github.com/weir-project/weir/jepsen/internal/sleep"

@@ -15,7 +15,6 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
 	"github.com/weir-project/weir/fsm"
-	_ "github.com/weir-project/weir/internal/testing/oneprocessor"
 	"github.com/weir-project/weir/raftnode"
 )
 

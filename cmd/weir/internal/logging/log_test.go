@@ -16,7 +16,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/cmd/weir/internal/terminal"
-	_ "github.com/weir-project/weir/internal/testing/oneprocessor"
 )
 
 // output records what is written. Writes wait until resume is closed, if it is set.

@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	_ "github.com/weir-project/weir/internal/testing/oneprocessor"
 )
 
 func probe(p *probes, path string) *httptest.ResponseRecorder {

@@ -10,7 +10,6 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/weir-project/weir/internal/base/identity/identitytest"
-	_ "github.com/weir-project/weir/internal/testing/oneprocessor"
 )
 
 func TestBegunHandshakesGoFirstAndThenTheNewest(t *testing.T) {
