@@ -26,7 +26,7 @@ jobs:
         run: |
           apt-get install -y -qq --no-install-recommends chromium libnss3-tools debootstrap systemd-container
           micromamba create -y -q -p /opt/compose -c conda-forge docker-compose
-          echo /opt/compose/bin >>"$GITHUB_PATH"
+          printf '%s\n' /opt/compose/bin /opt/weir-node/bin >>"$GITHUB_PATH"
       # The step kubernetes needs cgroup v1, which hosted runners lack.
       - if: ${{ !cancelled() }}
         run: make nightly ARGS='--skip kubernetes'
