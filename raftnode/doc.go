@@ -38,7 +38,7 @@
 //
 //	github.com/hashicorp/raft v1.8.0
 //	github.com/hashicorp/raft-boltdb/v2 v2.3.0
-//	go.etcd.io/bbolt v1.5.0
+//	go.etcd.io/bbolt v1.5.1
 //
 // Each item gives the file with the workaround, the library behavior that it relies on or corrects, and the tests that fail if
 // either changes. In the items, "it" is the library. The files explain why each workaround is safe.
