@@ -4,23 +4,19 @@ package mutants
 func availabilityBugs() []seededBug {
 	return []seededBug{
 		{
-			mutant: mutant{
-				id: "slow-takeover", breaks: "every takeover of a shard in the database takes 8 s",
-				file: "shards/shardsql/claim.go",
-				old:  "pause := backoff{",
-				new: "if err := clock.Sleep(ctx, c.shard.Worker().Timers, max(0, 8*time.Second-c.age())); err != nil {\n\t\treturn err\n\t}\n" +
-					"\tpause := backoff{",
-			},
+			id: "slow-takeover", breaks: "every takeover of a shard in the database takes 8 s",
+			file: "shards/shardsql/claim.go",
+			old:  "pause := backoff{",
+			new: "if err := clock.Sleep(ctx, c.shard.Worker().Timers, max(0, 8*time.Second-c.age())); err != nil {\n\t\treturn err\n\t}\n" +
+				"\tpause := backoff{",
 			workload: "workers of a shard group write to PostgreSQL", fault: "moves, kills, pauses and partitions",
 			show: byRun("shard-faults --short", "every shard has a working owner"),
 		},
 		{
-			mutant: mutant{
-				id: "poison-never-isolated", breaks: "a shard that kills its workers is never isolated",
-				file: "leader/policy/crashpolicy/strikes.go",
-				old:  "return s.isolations > 0",
-				new:  "return false",
-			},
+			id: "poison-never-isolated", breaks: "a shard that kills its workers is never isolated",
+			file:     "leader/policy/crashpolicy/strikes.go",
+			old:      "return s.isolations > 0",
+			new:      "return false",
 			workload: "worlds of misbehaving applications", fault: "a poison shard",
 			show: byEveryWorld("poison shard", "violation: collateral", "violation: unnamed poison"),
 		},

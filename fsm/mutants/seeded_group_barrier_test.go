@@ -9,40 +9,30 @@ func groupBarrierBugs() []seededBug {
 	)
 	return []seededBug{
 		{
-			mutant: mutant{
-				id: "arrival-without-owner-check", breaks: "an arrival counts although it is not from the shard's current owner",
-				file: "fsm/barrier_report.go", old: "if !ok || !matches(row, inc, p.Epoch) {",
-				new: "if !ok || r.What != BarrierReportWaiting && !matches(row, inc, p.Epoch) {",
-			},
+			id: "arrival-without-owner-check", breaks: "an arrival counts although it is not from the shard's current owner",
+			file: "fsm/barrier_report.go", old: "if !ok || !matches(row, inc, p.Epoch) {",
+			new:      "if !ok || r.What != BarrierReportWaiting && !matches(row, inc, p.Epoch) {",
 			workload: working, fault: "reports of former owners", show: byModel(moves, "stale input changes nothing"),
 		},
 		{
-			mutant: mutant{
-				id: "arrival-outlives-its-owner", breaks: "a former owner's arrival still counts after the shard has moved",
-				file: "fsm/index.go", old: "return !d.HasArrived(key)", new: "return d.Position != key.Before()",
-			},
+			id: "arrival-outlives-its-owner", breaks: "a former owner's arrival still counts after the shard has moved",
+			file: "fsm/index.go", old: "return !d.HasArrived(key)", new: "return d.Position != key.Before()",
 			workload: working, fault: "moves and an expiry", show: byModel(moves, "every arrival is by the current owner"),
 		},
 		{
-			mutant: mutant{
-				id: "successor-is-not-held", breaks: "a shard that starts during an action works",
-				file: "fsm/group_arrivals.go", old: "return BarrierNotice{b.Key, b.Name, ActionHold}", new: "return BarrierNotice{}",
-			},
+			id: "successor-is-not-held", breaks: "a shard that starts during an action works",
+			file: "fsm/group_arrivals.go", old: "return BarrierNotice{b.Key, b.Name, ActionHold}", new: "return BarrierNotice{}",
 			workload: working, fault: "splits and expiries", show: byModel(splits, "the stores equal the arrivals"),
 		},
 		{
-			mutant: mutant{
-				id: "action-before-the-last-arrival", breaks: "an action begins while one of several shards is missing",
-				file: "fsm/group_barrier.go", old: "case sum.behind == 0:", new: "case sum.behind < sum.members:",
-			},
+			id: "action-before-the-last-arrival", breaks: "an action begins while one of several shards is missing",
+			file: "fsm/group_barrier.go", old: "case sum.behind == 0:", new: "case sum.behind < sum.members:",
 			workload: working, fault: "splits", show: byModel(splits, "no shard works during an action", "every arrival is by the current owner"),
 		},
 		{
-			mutant: mutant{
-				id: "watermark-passes-an-unowned-shard", breaks: "a shard without a running owner does not hold its group's watermark",
-				file: "fsm/watermark.go", old: "if k, ok := d.withoutMinimum.first(feed.ID); ok {",
-				new: "if k, ok := d.withoutMinimum.first(feed.ID); ok && !feed.IsGroup() {",
-			},
+			id: "watermark-passes-an-unowned-shard", breaks: "a shard without a running owner does not hold its group's watermark",
+			file: "fsm/watermark.go", old: "if k, ok := d.withoutMinimum.first(feed.ID); ok {",
+			new:      "if k, ok := d.withoutMinimum.first(feed.ID); ok && !feed.IsGroup() {",
 			workload: working, fault: "splits and expiries",
 			show: byModel("TestGroupWatermarkPassesNoShard", "the watermark never passes a shard"),
 		},

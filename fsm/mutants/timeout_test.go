@@ -34,7 +34,7 @@ echo $$ >"$0.pid"
 exec sleep 600
 `), 0o700))
 
-	found := l.find(&seededBug{mutant: mutant{number: 1}, show: byCluster(replicas, "TestLoop", "two owners")})
+	found := l.find(&seededBug{number: 1, show: byCluster(replicas, "TestLoop", "two owners")})
 	require.Equal(t, "the tests of ./raftnode have not ended after 10s", found.Why)
 	text, err := os.ReadFile(script + ".pid")
 	require.NoError(t, err)

@@ -140,7 +140,7 @@ func (c *callers) send(ctx context.Context, key int) {
 // call increments the first key, whose handler calls the second if there is one, and records the result.
 func (a *app) call(ctx context.Context, transport http.RoundTripper, entry *process, keys ...int) availability.Call {
 	id, url := entry.asEntry()
-	call, index := availability.Call{Interval: period{From: a.site.now()}, Entry: id}, 0
+	call, index := availability.Call{From: a.site.now(), Entry: id}, 0
 	for _, key := range keys {
 		call.Keys = append(call.Keys, strconv.Itoa(key))
 	}
@@ -203,7 +203,7 @@ func (c *callers) subscribe(ctx context.Context, random *rand.Rand, key int, kin
 	case kind == idleSocket: // the transport ignores the context after an upgrade
 		defer context.AfterFunc(ctx, func() { _ = response.Body.Close() })()
 	}
-	stream := availability.Stream{Interval: period{From: a.site.now()}, Key: strconv.Itoa(key), Entry: id, Owner: response.Header.Get(ownerHeader)}
+	stream := availability.Stream{From: a.site.now(), Key: strconv.Itoa(key), Entry: id, Owner: response.Header.Get(ownerHeader)}
 	_, _ = io.Copy(io.Discard, response.Body)
 	stream.To = a.site.now()
 	a.change(func() { a.served.streams = append(a.served.streams, stream) })

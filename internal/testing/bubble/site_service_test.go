@@ -130,7 +130,7 @@ func (p *process) serve(ctx context.Context, config shards.Config) (err error) {
 func (p *process) beginFault() {
 	a := p.app
 	a.change(func() {
-		p.fault = &availability.Fault{Interval: period{From: a.site.now(), To: forever}, Worker: p.id, Unreachable: p.release.address != ""}
+		p.fault = &availability.Fault{From: a.site.now(), To: forever, Worker: p.id, Unreachable: p.release.address != ""}
 		a.served.faults = append(a.served.faults, p.fault)
 	})
 }
@@ -157,7 +157,7 @@ func (w *serviceWorker) load(ctx context.Context, shard shards.Assignment) (coun
 		pause(ctx, a.warmUp)
 		return state, ctx.Err()
 	}
-	failed := availability.FailedLoad{Interval: period{From: s.now()}, Hung: fault == loadHangs}
+	failed := availability.FailedLoad{From: s.now(), Hung: fault == loadHangs}
 	for _, key := range a.keysOf(shard.Name, shard.Count) {
 		failed.Keys = append(failed.Keys, strconv.Itoa(key))
 	}

@@ -47,7 +47,7 @@ func (a *app) databaseOutage(during period) {
 func (a *app) defect(planned availability.Defect, kind, detail string, begin, end func()) {
 	s, index := a.site, len(a.defects)
 	a.change(func() {
-		a.defects = append(a.defects, availability.Defect{Interval: period{From: planned.From, To: forever}, Shard: planned.Shard})
+		a.defects = append(a.defects, availability.Defect{From: planned.From, To: forever, Shard: planned.Shard})
 	})
 	var endIfChecked func()
 	endIfChecked = func() {

@@ -337,7 +337,7 @@ func (w *World) buildReport(sh *shape, a action) scriptedCommand {
 	}
 	row := &sh.rows[a.dispatcher()]
 	r := fsm.PlacementReport{
-		PlacementPosition: fsm.PlacementPosition{Dispatcher: row.ID, Epoch: row.Epoch}, What: fsm.ReportKind(a.b),
+		Dispatcher: row.ID, Epoch: row.Epoch, What: fsm.ReportKind(a.b),
 	}
 	if a.c != 0 {
 		r.HasPosition, r.Position = true, w.Track[a.c-1]
@@ -377,8 +377,8 @@ func (w *World) buildStaleReports(sh *shape, a action) scriptedCommand {
 		for _, epoch := range pairs {
 			for what := fsm.ReportRunning; what <= fsm.ReportStartFailed; what++ {
 				all = append(all, fsm.PlacementReport{
-					PlacementPosition: fsm.PlacementPosition{Dispatcher: row.ID, Epoch: epoch, HasPosition: true, Position: fsm.At(99)},
-					What:              what,
+					Dispatcher: row.ID, Epoch: epoch, HasPosition: true, Position: fsm.At(99),
+					What: what,
 				})
 			}
 		}

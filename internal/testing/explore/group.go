@@ -133,7 +133,7 @@ func (w *World) buildForGroup(sh *shape, a action) (scriptedCommand, bool) {
 
 func (w *World) buildFatalStop(row *rowShape) scriptedCommand {
 	c := reportOf(w.nodeName(row.node), row.Incarnation, fsm.PlacementReport{
-		PlacementPosition: fsm.PlacementPosition{Dispatcher: row.ID, Epoch: row.Epoch}, What: fsm.ReportStopped, Fatal: true,
+		Dispatcher: row.ID, Epoch: row.Epoch, What: fsm.ReportStopped, Fatal: true,
 	})
 	c.line += " fatal=true"
 	return c

@@ -71,6 +71,6 @@ func buildWarm(op *fsm.Operator, child int, what fsm.ReportKind) scriptedCommand
 		id, from = op.Children[child].Dispatcher, op.Targets[child]
 	}
 	return reportOf(from.Node, from.Incarnation, fsm.PlacementReport{
-		PlacementPosition: fsm.PlacementPosition{Dispatcher: id, Epoch: fsm.Epoch(op.ID)}, What: what,
+		Dispatcher: id, Epoch: fsm.Epoch(op.ID), What: what,
 	})
 }

@@ -63,7 +63,7 @@ func Explore(ctx context.Context, c Config) (Result, error) {
 	if c.Workers == 0 {
 		c.Workers = runtime.GOMAXPROCS(0)
 	}
-	s := &search{stepper: stepper{world: c.World, machine: newMachine(c.World)}, config: c, seen: newVisited()}
+	s := &search{world: c.World, machine: newMachine(c.World), config: c, seen: newVisited()}
 	if err := c.World.prepare(); err != nil {
 		return Result{}, err
 	}

@@ -64,7 +64,7 @@ func respond(query []byte, records map[string]string) ([]byte, error) {
 		return nil, err
 	}
 	response := dnsmessage.Message{
-		Header:    dnsmessage.Header{ID: header.ID, Response: true, Authoritative: true},
+		ID: header.ID, Response: true, Authoritative: true,
 		Questions: []dnsmessage.Question{question},
 	}
 	address, err := netip.ParseAddr(records[strings.TrimSuffix(question.Name.String(), ".")])

@@ -36,7 +36,7 @@ func TestRulesCombine(t *testing.T) {
 }
 
 func TestControlTrafficIsNeverPartitioned(t *testing.T) {
-	r := &rule{Rule: Rule{Cut: true}}
+	r := &rule{Cut: true}
 	require.True(t, r.covers(direction{"a", "b"}, &packet{}))
 	require.False(t, r.covers(direction{Control, "b"}, &packet{}))
 	require.False(t, r.covers(direction{"b", Control}, &packet{}))

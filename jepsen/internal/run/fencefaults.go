@@ -99,7 +99,7 @@ type target struct {
 // addTarget creates a changefeed into a database, or into a SQLite file if d is zero.
 func (f *fenceFaults) addTarget(ctx context.Context, title string, d testDatabase, tables int) (t *target, err error) {
 	name := strings.ToLower(title)
-	t = &target{title: title, testDatabase: d, feed: feed{name: name, tables: changelog.SmallTables(name, tables), rate: 60}}
+	t = &target{title: title, testDatabase: d, name: name, tables: changelog.SmallTables(name, tables), rate: 60}
 	if d.server != nil {
 		t.sink, t.reader = withLedger(d.at.URL()), evidence.SinkOf(d.db)
 	} else {
