@@ -181,7 +181,7 @@ func (l *fakeLeader) take(p *pipe, m session.FromNode) {
 		l.raw++
 		var pairs []session.ReportedPair
 		for _, r := range m.Report.Reports {
-			pairs = append(pairs, session.ReportedPair{Pair: session.Pair{Dispatcher: r.Dispatcher, Epoch: r.Epoch}, What: r.What})
+			pairs = append(pairs, session.ReportedPair{Dispatcher: r.Dispatcher, Epoch: r.Epoch, What: r.What})
 			if !slices.ContainsFunc(l.reports, func(o fsm.PlacementReport) bool {
 				return o.Dispatcher == r.Dispatcher && o.Epoch == r.Epoch && o.What == r.What
 			}) {

@@ -40,7 +40,7 @@ func bigState(b testing.TB, n int) (*State, *uint64) {
 		node := i % 100
 		add := do(&AdmitOperator{Op: OpAdd, Dispatcher: DispatcherID(i + 1), To: NodeName(fmt.Sprintf("n%03d", node))})
 		do(&ReportPlacements{Node: NodeName(fmt.Sprintf("n%03d", node)), Incarnation: incs[node], Reports: []PlacementReport{{
-			PlacementPosition: PlacementPosition{Dispatcher: DispatcherID(i + 1), Epoch: add.Facts.Epoch}, What: ReportRunning,
+			Dispatcher: DispatcherID(i + 1), Epoch: add.Facts.Epoch, What: ReportRunning,
 		}}})
 	}
 	return s, index

@@ -119,7 +119,7 @@ func (c *cluster) move(from, to fsm.NodeName) fsm.Verdict {
 func (c *cluster) report(n fsm.NodeName, what fsm.ReportKind, d fsm.DispatcherID, e fsm.Epoch, ts uint64) fsm.Reason {
 	c.t.Helper()
 	v := c.ok(&fsm.ReportPlacements{Node: n, Incarnation: c.inc(n), Reports: []fsm.PlacementReport{{
-		PlacementPosition: fsm.PlacementPosition{Dispatcher: d, Epoch: e, HasPosition: ts != 0, Position: fsm.At(ts)}, What: what,
+		Dispatcher: d, Epoch: e, HasPosition: ts != 0, Position: fsm.At(ts), What: what,
 	}}})
 	require.Len(c.t, v.Reports, 1)
 	return v.Reports[0]

@@ -164,7 +164,7 @@ func TestField_B09c_StopLongAfterARemovalIsIgnored(t *testing.T) {
 		} else {
 			what := []fsm.ReportKind{fsm.ReportRunning, fsm.ReportStopped}[pick(2)]
 			batch = append(batch, fsm.Proposal{Command: &fsm.ReportPlacements{Node: owner.Name, Incarnation: row.Incarnation, Reports: []fsm.PlacementReport{
-				{PlacementPosition: fsm.PlacementPosition{Dispatcher: d, Epoch: row.Epoch}, What: what},
+				{Dispatcher: d, Epoch: row.Epoch, What: what},
 			}}})
 		}
 		for _, v := range c.apply(batch...) {

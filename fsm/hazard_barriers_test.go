@@ -375,7 +375,7 @@ func TestHazard_AggregateReportIsOneSmallEntry(t *testing.T) {
 	running := &fsm.ReportPlacements{Node: "n1", Incarnation: c.inc("n1")}
 	for row := range c.s.DispatchersOn(c.inc("n1")) {
 		running.Reports = append(running.Reports, fsm.PlacementReport{
-			PlacementPosition: fsm.PlacementPosition{Dispatcher: row.ID, Epoch: row.Epoch}, What: fsm.ReportRunning,
+			Dispatcher: row.ID, Epoch: row.Epoch, What: fsm.ReportRunning,
 		})
 	}
 	require.Len(t, running.Reports, spans)

@@ -16,7 +16,7 @@ func TestOnlyAnUnbrokenSeriesOfQuickFailuresCounts(t *testing.T) {
 		c.pass(seconds)
 		_, row := c.shard("a")
 		c.ok(&fsm.ReportPlacements{Node: "jobs/w", Incarnation: c.inc("jobs/w"), Reports: []fsm.PlacementReport{{
-			PlacementPosition: fsm.PlacementPosition{Dispatcher: row.ID, Epoch: row.Epoch}, What: fsm.ReportStopped, Reason: "HANDLER_FAILED",
+			Dispatcher: row.ID, Epoch: row.Epoch, What: fsm.ReportStopped, Reason: "HANDLER_FAILED",
 		}}})
 		return c.s.QuickFailures(c.row(row.ID))
 	}

@@ -33,7 +33,7 @@ func validState(t *testing.T) *State {
 	for d := DispatcherID(1); d <= 3; d++ {
 		epoch := do(&AdmitOperator{Op: OpAdd, Dispatcher: d, To: "n1"}).Facts.Epoch
 		do(&ReportPlacements{Node: "n1", Incarnation: n1, Reports: []PlacementReport{{
-			PlacementPosition: PlacementPosition{Dispatcher: d, Epoch: epoch}, What: ReportRunning,
+			Dispatcher: d, Epoch: epoch, What: ReportRunning,
 		}}})
 	}
 	feed, _ := s.Changefeed("f")

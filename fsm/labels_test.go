@@ -66,7 +66,7 @@ func TestPinsAreLimited(t *testing.T) {
 	epoch := apply(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: 1, To: "n1"}).Facts.Epoch
 	node, _ := s.Node("n1")
 	apply(&fsm.ReportPlacements{Node: "n1", Incarnation: node.Incarnation, Reports: []fsm.PlacementReport{
-		{PlacementPosition: fsm.PlacementPosition{Dispatcher: 1, Epoch: epoch}, What: fsm.ReportRunning},
+		{Dispatcher: 1, Epoch: epoch, What: fsm.ReportRunning},
 	}})
 	split := &fsm.AdmitOperator{Op: fsm.OpSplit, Dispatcher: 1, SplitKeys: []string{"a"}}
 	require.Equal(t, fsm.LimitReached, apply(split).Reason)

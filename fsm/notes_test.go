@@ -14,7 +14,7 @@ func TestNotesReachTheNextOwnerUntilAResume(t *testing.T) {
 	failWith := func(notes fsm.Notes) fsm.Notes {
 		row := c.row(c.id("0"))
 		c.ok(&fsm.ReportPlacements{Node: "jobs/a", Incarnation: row.Incarnation, Reports: []fsm.PlacementReport{{
-			PlacementPosition: fsm.PlacementPosition{Dispatcher: row.ID, Epoch: row.Epoch}, What: fsm.ReportStopped, Reason: "HANDLER_FAILED", Notes: notes,
+			Dispatcher: row.ID, Epoch: row.Epoch, What: fsm.ReportStopped, Reason: "HANDLER_FAILED", Notes: notes,
 		}}})
 		c.restart()
 		c.ok(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: row.ID, To: "jobs/a"})

@@ -135,8 +135,8 @@ func TestAHugeDeadlineNeverPasses(t *testing.T) {
 func TestALongFailureDetailStaysValidUTF8(t *testing.T) {
 	atBothLevels(t, func(t *testing.T, c *cluster, corrected bool) {
 		c.ok(&fsm.ReportPlacements{Node: "n1", Incarnation: c.inc("n1"), Reports: []fsm.PlacementReport{{
-			PlacementPosition: fsm.PlacementPosition{Dispatcher: 1, Epoch: c.runs(1, "n1")},
-			What:              fsm.ReportStopped, Detail: strings.Repeat("€", 400),
+			Dispatcher: 1, Epoch: c.runs(1, "n1"),
+			What: fsm.ReportStopped, Detail: strings.Repeat("€", 400),
 		}}})
 		require.Equal(t, corrected, utf8.ValidString(slices.Collect(c.s.History(1))[0].Detail))
 	})

@@ -37,7 +37,7 @@ func TestDispatcherIsAddedMovedAndUnplaced(t *testing.T) {
 	report := func(n NodeName, inc Incarnation, what ReportKind) {
 		row, _ := s.Dispatcher(1)
 		ok(&ReportPlacements{Node: n, Incarnation: inc, Reports: []PlacementReport{{
-			PlacementPosition: PlacementPosition{Dispatcher: 1, Epoch: row.Epoch, HasPosition: true, Position: At(index)}, What: what,
+			Dispatcher: 1, Epoch: row.Epoch, HasPosition: true, Position: At(index), What: what,
 		}}})
 	}
 	report("n1", n1, ReportRunning)

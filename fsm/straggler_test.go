@@ -54,7 +54,7 @@ func (s *failsafeState) run(name fsm.NodeName, limitMS uint32, count int) fsm.No
 			count--
 			s.do(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: row.ID, To: name})
 			row, _ = s.Dispatcher(row.ID)
-			report := fsm.PlacementReport{PlacementPosition: fsm.PlacementPosition{Dispatcher: row.ID, Epoch: row.Epoch}, What: fsm.ReportRunning}
+			report := fsm.PlacementReport{Dispatcher: row.ID, Epoch: row.Epoch, What: fsm.ReportRunning}
 			s.do(&fsm.ReportPlacements{Node: name, Incarnation: node.Incarnation, Reports: []fsm.PlacementReport{report}})
 		}
 	}

@@ -29,7 +29,7 @@ func (p *movePlan) considerJoining(trace TableTrace) {
 	case !p.mayJoin(c):
 		p.updateStanding(c)
 	case p.isAvailable(c.ID, c.to):
-		p.add(plannedMove{TableMove: TableMove{ID: c.ID, To: c.to}, named: c.standing == EvictedNamed || p.scope.names(c.to)})
+		p.add(plannedMove{ID: c.ID, To: c.to, named: c.standing == EvictedNamed || p.scope.names(c.to)})
 	}
 }
 

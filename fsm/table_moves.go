@@ -219,7 +219,7 @@ func (p *movePlan) add(m plannedMove) {
 
 // evict takes a table's name from it. If the table still exists, it joins again once its new name is known.
 func (p *movePlan) evict(t Table) {
-	p.add(plannedMove{TableMove: TableMove{ID: t.Identity.ID, From: t.name()}, table: t})
+	p.add(plannedMove{ID: t.Identity.ID, From: t.name(), table: t})
 	standing := Evicted
 	if t.Identity.Named || !p.scope.selectsByPattern(t.name()) {
 		standing = EvictedNamed

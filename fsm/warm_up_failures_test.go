@@ -43,7 +43,7 @@ func (s *warmingState) node(name fsm.NodeName) fsm.Node {
 }
 
 func (s *warmingState) report(from fsm.NodeName, id fsm.DispatcherID, epoch fsm.Epoch, what fsm.ReportKind) {
-	r := fsm.PlacementReport{PlacementPosition: fsm.PlacementPosition{Dispatcher: id, Epoch: epoch}, What: what}
+	r := fsm.PlacementReport{Dispatcher: id, Epoch: epoch, What: what}
 	s.do(&fsm.ReportPlacements{Node: from, Incarnation: s.node(from).Incarnation, Reports: []fsm.PlacementReport{r}})
 }
 
@@ -176,7 +176,7 @@ func TestAShardThatDoesNotRunCanBeSplitFromLevel6(t *testing.T) {
 		for level, want := range map[uint32]fsm.Reason{fsm.Level5: rejection, fsm.Level6: fsm.Accepted} {
 			s := newWarmingState(t, level)
 			s.do(&fsm.ReportPlacements{Node: "g/a", Incarnation: s.row(1).Incarnation, Reports: []fsm.PlacementReport{{
-				PlacementPosition: fsm.PlacementPosition{Dispatcher: 1, Epoch: s.row(1).Epoch}, What: fsm.ReportStopped, Fatal: fatal,
+				Dispatcher: 1, Epoch: s.row(1).Epoch, What: fsm.ReportStopped, Fatal: fatal,
 			}}})
 			require.Equal(t, want, s.try(&fsm.Reshard{Sources: []fsm.DispatcherID{1}, Count: 4, Targets: []fsm.NodeName{"g/a", "g/b"}}))
 			require.Equal(t, want == fsm.Accepted, s.row(3).Phase == fsm.Starting)

@@ -84,8 +84,8 @@ func TestLevel8KeepsAShardParkedWithoutItsText(t *testing.T) {
 		cluster, group := groupCluster(t)
 		_, row, _ := cluster.s.Shard(group, "a")
 		cluster.ok(&fsm.ReportPlacements{Node: "jobs/w", Incarnation: row.Incarnation, Reports: []fsm.PlacementReport{{
-			PlacementPosition: fsm.PlacementPosition{Dispatcher: row.ID, Epoch: row.Epoch},
-			What:              fsm.ReportStartFailed, Reason: c.reason, Detail: c.detail, Fatal: true,
+			Dispatcher: row.ID, Epoch: row.Epoch,
+			What: fsm.ReportStartFailed, Reason: c.reason, Detail: c.detail, Fatal: true,
 		}}})
 		rejected := cluster.planned("start", &fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: row.ID, To: "jobs/w"})
 		require.Equal(t, c.detail, rejected.Facts.Detail)

@@ -78,7 +78,7 @@ func TestHealthMonitorReadsDispatchersOnlyAfterAChange(t *testing.T) {
 		health.ReasonPaused: func(h *harness, _ *fakeNode) { h.log.Do(&fsm.PauseChangefeed{Name: "a"}) },
 		"SINK_ERROR": func(h *harness, n *fakeNode) { // the dispatcher runs again before the monitor's next round
 			h.log.Do(&fsm.ReportPlacements{Node: n.name, Incarnation: n.inc, Reports: []fsm.PlacementReport{{
-				PlacementPosition: fsm.PlacementPosition{Dispatcher: 1, Epoch: h.dispatcher(1).Epoch}, What: fsm.ReportStopped, Reason: "SINK_ERROR",
+				Dispatcher: 1, Epoch: h.dispatcher(1).Epoch, What: fsm.ReportStopped, Reason: "SINK_ERROR",
 			}}})
 			h.place(1, n.name)
 		},

@@ -79,7 +79,7 @@ func (l *loads) of(inc fsm.Incarnation) nodeLoad {
 	}
 	c := l.r.peer(inc)
 	if c == nil {
-		return nodeLoad{loadSummary: loadSummary{speed: 1}}
+		return nodeLoad{speed: 1}
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -312,7 +312,7 @@ func (n *fakeNode) list() *session.List {
 
 func report(p session.Pair, what fsm.ReportKind) fsm.PlacementReport {
 	return fsm.PlacementReport{
-		PlacementPosition: fsm.PlacementPosition{Dispatcher: p.Dispatcher, Epoch: p.Epoch}, What: what,
+		Dispatcher: p.Dispatcher, Epoch: p.Epoch, What: what,
 	}
 }
 

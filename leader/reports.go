@@ -21,7 +21,7 @@ type inbox struct {
 }
 
 func reported(rep *fsm.PlacementReport) session.ReportedPair {
-	return session.ReportedPair{Pair: session.Pair{Dispatcher: rep.Dispatcher, Epoch: rep.Epoch}, What: rep.What}
+	return session.ReportedPair{Dispatcher: rep.Dispatcher, Epoch: rep.Epoch, What: rep.What}
 }
 
 func (b *inbox) put(reports []fsm.PlacementReport) {

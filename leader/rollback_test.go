@@ -29,8 +29,8 @@ func TestOnlyATokenThatWasNeverIssuedProvesARollback(t *testing.T) {
 				h.pass(time.Second)
 				found := h.log.View().Meta().LastEpoch + c.aboveLast
 				report := &session.Report{Reports: []fsm.PlacementReport{{
-					PlacementPosition: fsm.PlacementPosition{Dispatcher: p.Dispatcher, Epoch: p.Epoch},
-					What:              fsm.ReportStopped, Reason: dispatcher.ReasonFenced, Detail: "any words",
+					Dispatcher: p.Dispatcher, Epoch: p.Epoch,
+					What: fsm.ReportStopped, Reason: dispatcher.ReasonFenced, Detail: "any words",
 				}}}
 				report.AddFailure(session.Pair{Dispatcher: p.Dispatcher, Epoch: p.Epoch}, session.Failure{NewerToken: found})
 				n.send(n.p, session.FromNode{Report: report})

@@ -33,8 +33,10 @@ func TestTheStartsOfShardsAreNotRecorded(t *testing.T) {
 		view, s := h.log.View(), newSetHistory()
 		group, _ := view.Group("g")
 		for row := range view.Dispatchers() {
-			report := fsm.PlacementReport{What: fsm.ReportRunning}
-			report.Dispatcher = row.ID
+			report := fsm.PlacementReport{
+				What:       fsm.ReportRunning,
+				Dispatcher: row.ID,
+			}
 			s.proposing(view, []fsm.PlacementReport{report})
 		}
 		require.NotEmpty(t, s.added)

@@ -57,7 +57,7 @@ func (w *simWorld) newNode(host int, name string) *simNode {
 	if w.oneIn(4) {
 		lease += w.upTo(time.Second).Truncate(time.Millisecond)
 	}
-	n := &simNode{simProcess: simProcess{w: w, host: host, clock: w.newClock(class)}, name: fsm.NodeName(name), lease: lease}
+	n := &simNode{w: w, host: host, clock: w.newClock(class), name: fsm.NodeName(name), lease: lease}
 	n.boot()
 	return n
 }

@@ -69,7 +69,7 @@ func (p *simProposal) end(v []fsm.Verdict, err error) {
 }
 
 func (w *simWorld) newServer(id int) *simServer {
-	s := &simServer{simProcess: simProcess{w: w, host: id, clock: w.newClock(clock.BootRaw)}, disk: fsm.New().View()}
+	s := &simServer{w: w, host: id, clock: w.newClock(clock.BootRaw), disk: fsm.New().View()}
 	s.idle = s.settle
 	s.boot()
 	return s

@@ -75,7 +75,7 @@ func (t *simTotal) String() string {
 
 // simMany runs schedules on all cores, and reports its progress.
 func simMany(first, seeds uint64) *simTotal {
-	total := &simTotal{simOutcome: simOutcome{worst: math.MaxInt64}}
+	total := &simTotal{worst: math.MaxInt64}
 	var mu sync.Mutex
 	next, began, loggedAt := first, time.Now(), time.Now()
 	var workers sync.WaitGroup

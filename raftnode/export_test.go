@@ -36,7 +36,7 @@ func ProposeStamped(term uint64, c fsm.Command) fsm.Proposal {
 
 // FileSnapshots wraps the library's file store as a server does.
 func FileSnapshots(store raft.SnapshotStore, dir string) raft.SnapshotStore {
-	return fileSnapshots{snapshotFiles: snapshotFiles{dir: dir}, writer: store}
+	return fileSnapshots{dir: dir, writer: store}
 }
 
 // Stored is everything in a data directory that Raft or the state machine depends on.

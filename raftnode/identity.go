@@ -22,7 +22,7 @@ func (g *identityStore) self() hello {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return hello{
-		Cluster: g.id.Cluster, Server: g.id.Server, DirectoryID: g.id.DirectoryID, helloExtension: helloExtension{Lineage: g.id.Lineage},
+		Cluster: g.id.Cluster, Server: g.id.Server, DirectoryID: g.id.DirectoryID, Lineage: g.id.Lineage,
 	}
 }
 

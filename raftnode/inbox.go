@@ -113,8 +113,8 @@ func (b *inbox) respondToHeartbeat(rpc raft.RPC) bool {
 		b.out <- raft.RPC{Command: b.corrected(q), RespChan: make(chan raft.RPCResponse, 1)}
 	}
 	rpc.Respond(&raft.AppendEntriesResponse{
-		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(b.n.cfg.ID), Addr: b.noteFor(q.Term)},
-		Term:      q.Term, LastLog: b.n.raft.LastIndex(), Success: true,
+		ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(b.n.cfg.ID), Addr: b.noteFor(q.Term),
+		Term: q.Term, LastLog: b.n.raft.LastIndex(), Success: true,
 	}, nil)
 	return true
 }

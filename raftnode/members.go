@@ -34,11 +34,11 @@ func (n *Node) Membership() []Member {
 	}
 	var members []Member
 	for _, s := range n.configuration() {
-		members = append(members, Member{Peer: Peer{ID: fsm.ServerID(s.ID)}, Voter: s.Suffrage == raft.Voter, stored: s.Address})
+		members = append(members, Member{ID: fsm.ServerID(s.ID), Voter: s.Suffrage == raft.Voter, stored: s.Address})
 	}
 	for row := range view.Servers() {
 		if (row.RaftAddress != "" || row.Leaving) && !slices.ContainsFunc(members, func(m Member) bool { return m.ID == row.ID }) {
-			members = append(members, Member{Peer: Peer{ID: row.ID}})
+			members = append(members, Member{ID: row.ID})
 		}
 	}
 	_, leads := n.lead.leading()

@@ -197,7 +197,7 @@ func openSnapshots(dataDir string, found *damageReport, log hclog.Logger) (fileS
 	if err != nil {
 		return fileSnapshots{}, fmt.Errorf("open the snapshots in %s: %w", dataDir, err)
 	}
-	return fileSnapshots{snapshotFiles: snapshotFiles{dir: filepath.Join(dataDir, snapshotsDir), found: found}, writer: writer}, nil
+	return fileSnapshots{dir: filepath.Join(dataDir, snapshotsDir), found: found, writer: writer}, nil
 }
 
 // Create starts a snapshot in a directory named TERM-INDEX-MILLISECONDS.tmp. The library leaves that directory behind on most

@@ -89,9 +89,10 @@ func (t *transport) sendAppend(id raft.ServerID, to raft.ServerAddress, q *raft.
 
 // heartbeat returns a heartbeat like the library's.
 func (t *transport) heartbeat(self fsm.ServerID, term uint64) *raft.AppendEntriesRequest {
-	return &raft.AppendEntriesRequest{Term: term, RPCHeader: raft.RPCHeader{
+	return &raft.AppendEntriesRequest{
+		Term:            term,
 		ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(self), Addr: t.EncodePeer(raft.ServerID(self), t.LocalAddr()),
-	}}
+	}
 }
 
 // holdFailure delays the return of a replication error until the follower responds to a heartbeat again, or replication to it

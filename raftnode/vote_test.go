@@ -32,9 +32,7 @@ func TestAVoteOutlastsACrash(t *testing.T) {
 			other.Connect("s1", wire)
 			answer := raft.RequestVoteResponse{}
 			require.NoError(t, other.RequestVote("s1", "s1", &raft.RequestVoteRequest{
-				RPCHeader: raft.RPCHeader{
-					ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(candidate), Addr: other.EncodePeer(raft.ServerID(candidate), address),
-				},
+				ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(candidate), Addr: other.EncodePeer(raft.ServerID(candidate), address),
 				Term: term, LastLogIndex: 100, LastLogTerm: term - 1,
 			}, &answer))
 			return answer.Granted

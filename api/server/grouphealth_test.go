@@ -32,7 +32,7 @@ func (f *groupFixture) fail(id fsm.DispatcherID, fatal bool) {
 	d, _ := f.Log.View().Dispatcher(id)
 	n, _ := f.Log.View().NodeOf(d.Incarnation)
 	f.apply(&fsm.ReportPlacements{Node: n.Name, Incarnation: n.Incarnation, Reports: []fsm.PlacementReport{{
-		PlacementPosition: fsm.PlacementPosition{Dispatcher: id, Epoch: d.Epoch}, What: fsm.ReportStopped, Reason: "BAD", Detail: "row 7", Fatal: fatal,
+		Dispatcher: id, Epoch: d.Epoch, What: fsm.ReportStopped, Reason: "BAD", Detail: "row 7", Fatal: fatal,
 	}}})
 }
 

@@ -279,7 +279,7 @@ func (s *Server) sessionRejection(lead host.Leadership, hello session.Hello) *se
 	}
 	view, err := s.host.LocalView()
 	if err != nil {
-		return &session.Close{Reason: outcome.ReasonNotLeader, Text: (err).Error()}
+		return &session.Close{Reason: outcome.ReasonNotLeader, Text: err.Error()}
 	}
 	if err := checkCluster(view, hello.Cluster); err != nil {
 		return &session.Close{Reason: outcome.ReasonWrongCluster, Text: err.Error()}

@@ -184,7 +184,7 @@ func TestConcernsNameTheNextStep(t *testing.T) {
 		c.Log.Run(t, 7, "n3")
 		d, _ := c.Log.View().Dispatcher(7)
 		c.Log.MustApply(t, &fsm.ReportPlacements{Node: "n3", Incarnation: d.Incarnation, Reports: []fsm.PlacementReport{{
-			PlacementPosition: fsm.PlacementPosition{Dispatcher: 7, Epoch: d.Epoch}, What: fsm.ReportStopped, Fatal: true, Reason: "MISMATCH",
+			Dispatcher: 7, Epoch: d.Epoch, What: fsm.ReportStopped, Fatal: true, Reason: "MISMATCH",
 			Detail: `table t at the sink: it has no column c, which the source sends as int; add it at the sink: ALTER TABLE "t" ADD COLUMN "c" numeric(9,2)`,
 		}}})
 		c.Log.MustApply(t, &fsm.StartDrain{Node: "n1"})

@@ -14,7 +14,7 @@ func TestAMigrationHasStepsOnlyForTheTablesThatMove(t *testing.T) {
 	ref := func(name string) fsm.TableRef { return fsm.TableRef{Name: name} }
 	effect := func(id fsm.SourceID, from, to string) schema.Effect {
 		table := schema.Table{Columns: []schema.Column{{Name: fmt.Sprint("of", id)}}}
-		return schema.Effect{ID: id, Step: schema.Step{From: ref(from), To: ref(to), Table: table}, FormerColumns: []string{table.Columns[0].Name}}
+		return schema.Effect{ID: id, From: ref(from), To: ref(to), Table: table, FormerColumns: []string{table.Columns[0].Name}}
 	}
 	move := func(id fsm.SourceID, from, to string) fsm.TableMove {
 		return fsm.TableMove{ID: id, From: ref(from), To: ref(to)}

@@ -25,7 +25,7 @@ func Example() {
 	ack := respond(session.FromNode{Heartbeat: &session.Heartbeat{Seq: 1}}).Ack
 	fmt.Println("heartbeat", ack.Seq, "has renewed the lease")
 
-	running := fsm.PlacementReport{PlacementPosition: fsm.PlacementPosition{Dispatcher: 4, Epoch: 9}, What: fsm.ReportRunning}
+	running := fsm.PlacementReport{Dispatcher: 4, Epoch: 9, What: fsm.ReportRunning}
 	acked := respond(session.FromNode{Report: &session.Report{Reports: []fsm.PlacementReport{running}}}).ReportAck.Pairs[0]
 	fmt.Println("dispatcher", acked.Dispatcher, "is", acked.What, "under epoch", acked.Epoch)
 	// Output:

@@ -15,7 +15,7 @@ func (w *world) atGroupBarrier(n int, support fsm.BarrierSupport) *fsm.ReportBar
 	for id := range n {
 		op := w.apply(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: fsm.DispatcherID(id + 1), To: running.Node}).Facts
 		running.Reports = append(running.Reports, fsm.PlacementReport{
-			PlacementPosition: fsm.PlacementPosition{Dispatcher: op.Dispatcher, Epoch: op.Epoch}, What: fsm.ReportRunning,
+			Dispatcher: op.Dispatcher, Epoch: op.Epoch, What: fsm.ReportRunning,
 		})
 	}
 	w.apply(running)

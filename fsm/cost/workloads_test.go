@@ -202,7 +202,7 @@ func (w *world) runOnOwnNode(i int) fsm.NodeMinimum {
 	node := w.apply(registration(name("n", i))).Facts
 	op := w.apply(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: fsm.DispatcherID(i + 1), To: node.Node}).Facts
 	w.apply(&fsm.ReportPlacements{Node: node.Node, Incarnation: node.Incarnation, Reports: []fsm.PlacementReport{
-		{PlacementPosition: fsm.PlacementPosition{Dispatcher: op.Dispatcher, Epoch: op.Epoch}, What: fsm.ReportRunning},
+		{Dispatcher: op.Dispatcher, Epoch: op.Epoch, What: fsm.ReportRunning},
 	}})
 	return fsm.NodeMinimum{Incarnation: node.Incarnation, SetHash: fsm.PairHash(op.Dispatcher, op.Epoch), Minimum: fsm.At(11)}
 }

@@ -59,7 +59,7 @@ func (l *levelLog) resizeGroup() {
 	}
 	report := func(from fsm.Node, what fsm.ReportKind, id fsm.DispatcherID, epoch fsm.Epoch) {
 		l.apply(fsm.Level5, &fsm.ReportPlacements{Node: from.Name, Incarnation: from.Incarnation, Reports: []fsm.PlacementReport{{
-			PlacementPosition: fsm.PlacementPosition{Dispatcher: id, Epoch: epoch}, What: what,
+			Dispatcher: id, Epoch: epoch, What: what,
 		}}})
 	}
 	l.apply(fsm.Level5, &fsm.ResizeGroup{Name: "resized", Count: 6, Auto: fsm.AutoResize{MinCount: 4, MaxCount: 48, SplitRate: 1000, MergeRate: 70}})
@@ -109,7 +109,7 @@ func (l *levelLog) identifyTables() {
 	node, _ := l.state.Node("n1")
 	epoch := l.apply(fsm.Level1, &fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: feed.Trigger, To: node.Name}).Epoch
 	l.apply(fsm.Level1, &fsm.ReportPlacements{Node: node.Name, Incarnation: node.Incarnation, Reports: []fsm.PlacementReport{{
-		PlacementPosition: fsm.PlacementPosition{Dispatcher: feed.Trigger, Epoch: epoch}, What: fsm.ReportRunning,
+		Dispatcher: feed.Trigger, Epoch: epoch, What: fsm.ReportRunning,
 	}}})
 	key := fsm.BarrierKey{Changefeed: id, Run: feed.Run, At: fsm.Position{TS: 410, Stage: fsm.StageDDL}}
 	l.apply(fsm.Level5, &fsm.ReportBarrier{Node: node.Name, Incarnation: node.Incarnation, Reports: []fsm.BarrierReport{{

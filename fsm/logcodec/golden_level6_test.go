@@ -28,7 +28,7 @@ func (l *levelLog) loseWorkers() {
 	stop := func(worker fsm.Node) {
 		row := slices.Collect(l.state.DispatchersOn(worker.Incarnation))[0]
 		l.apply(fsm.Level1, &fsm.ReportPlacements{Node: worker.Name, Incarnation: worker.Incarnation, Reports: []fsm.PlacementReport{{
-			PlacementPosition: fsm.PlacementPosition{Dispatcher: row.ID, Epoch: row.Epoch}, What: fsm.ReportStopped, Reason: "HANDLER_ERROR",
+			Dispatcher: row.ID, Epoch: row.Epoch, What: fsm.ReportStopped, Reason: "HANDLER_ERROR",
 		}}})
 	}
 	worker := join(true, 0)
@@ -81,7 +81,7 @@ func (l *levelLog) guardWarmUps() {
 		id := start(name)
 		l.apply(fsm.Level1, &fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: id, From: cold.Name, To: warm.Name})
 		l.apply(fsm.Level6, &fsm.ReportPlacements{Node: warm.Name, Incarnation: warm.Incarnation, Reports: []fsm.PlacementReport{{
-			PlacementPosition: fsm.PlacementPosition{Dispatcher: id, Epoch: fsm.Epoch(operatorOf(id).ID)}, What: outcome, Detail: "cache",
+			Dispatcher: id, Epoch: fsm.Epoch(operatorOf(id).ID), What: outcome, Detail: "cache",
 		}}})
 		return id
 	}

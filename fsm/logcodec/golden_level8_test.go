@@ -52,7 +52,7 @@ func TestGoldenRowsOfGroupBarriers(t *testing.T) {
 	_, row, _ := l.state.Shard(group, "0")
 	pair := fsm.Pair{Dispatcher: row.ID, Epoch: l.apply(fsm.Level1, &fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: row.ID, To: "g/w"}).Epoch}
 	l.apply(fsm.Level1, &fsm.ReportPlacements{Node: "g/w", Incarnation: worker.Incarnation, Reports: []fsm.PlacementReport{{
-		PlacementPosition: fsm.PlacementPosition{Dispatcher: row.ID, Epoch: pair.Epoch}, What: fsm.ReportRunning,
+		Dispatcher: row.ID, Epoch: pair.Epoch, What: fsm.ReportRunning,
 	}}})
 	report := func(r fsm.BarrierReport) {
 		r.Pairs = []fsm.Pair{pair}

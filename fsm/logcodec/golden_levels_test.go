@@ -89,7 +89,7 @@ func (l *levelLog) raiseRewindFloor() {
 	node, _ := l.state.Node("n1")
 	epoch := l.apply(fsm.Level1, &fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: feed.Trigger, To: node.Name}).Epoch
 	l.apply(fsm.Level1, &fsm.ReportPlacements{Node: node.Name, Incarnation: node.Incarnation, Reports: []fsm.PlacementReport{{
-		PlacementPosition: fsm.PlacementPosition{Dispatcher: feed.Trigger, Epoch: epoch}, What: fsm.ReportRunning,
+		Dispatcher: feed.Trigger, Epoch: epoch, What: fsm.ReportRunning,
 	}}})
 	earlier := feed.Start
 	for _, ts := range []uint64{110, 120} {

@@ -215,17 +215,17 @@ func goldenState(t *testing.T) *fsm.State {
 	})
 	add := do(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: 1, To: "n1"}).Facts
 	do(&fsm.ReportPlacements{Node: "n1", Incarnation: inc, Reports: []fsm.PlacementReport{{
-		PlacementPosition: fsm.PlacementPosition{Dispatcher: 1, Epoch: add.Epoch}, What: fsm.ReportRunning,
+		Dispatcher: 1, Epoch: add.Epoch, What: fsm.ReportRunning,
 	}}})
 	do(&fsm.AdmitOperator{Op: fsm.OpRemove, Dispatcher: 1})
 	add = do(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: 2, To: "n1"}).Facts
 	do(&fsm.ReportPlacements{Node: "n1", Incarnation: inc, Reports: []fsm.PlacementReport{{
-		PlacementPosition: fsm.PlacementPosition{Dispatcher: 2, Epoch: add.Epoch, HasPosition: true, Position: fsm.At(11)},
-		What:              fsm.ReportStartFailed, Reason: "SINK_ERROR", Detail: "disk full",
+		Dispatcher: 2, Epoch: add.Epoch, HasPosition: true, Position: fsm.At(11),
+		What: fsm.ReportStartFailed, Reason: "SINK_ERROR", Detail: "disk full",
 	}}})
 	trigger := do(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: 5, To: "n1"}).Facts
 	do(&fsm.ReportPlacements{Node: "n1", Incarnation: inc, Reports: []fsm.PlacementReport{{
-		PlacementPosition: fsm.PlacementPosition{Dispatcher: 5, Epoch: trigger.Epoch}, What: fsm.ReportRunning,
+		Dispatcher: 5, Epoch: trigger.Epoch, What: fsm.ReportRunning,
 	}}})
 	report := func(what fsm.BarrierReportKind, permission uint64, at, earlier fsm.Position, spec fsm.BarrierSpec) {
 		v := do(&fsm.ReportBarrier{Node: "n1", Incarnation: inc, Reports: []fsm.BarrierReport{{

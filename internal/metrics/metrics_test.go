@@ -50,15 +50,16 @@ func fullStatus() (dispatcher.Status, serverStatus) {
 			SkippedCount: 2, Copies: []health.Copy{{Table: fsm.TableRef{Schema: "s", Name: "t"}, Rows: 10, Total: 40, ETAMS: 3000}},
 		}, Suspects: []health.SuspectNode{{Node: "n", Reason: health.ReasonNodeSuspect}}, DifferingCount: 3, Verification: fsm.Verification{
 			EveryMS: 2000, FinishedMS: 8000, NotCompared: 1,
-		}, Source: &health.Source{ObservedMS: 9000, Report: inspection.Report{
-			WALStatus: "extended", RetainedBytes: 600, SafeBytes: new(int64(400)), Findings: []inspection.Finding{
+		}, Source: &health.Source{
+			ObservedMS: 9000,
+			WALStatus:  "extended", RetainedBytes: 600, SafeBytes: new(int64(400)), Findings: []inspection.Finding{
 				{Reason: "PUBLICATION_ALTERED", NeedsAction: true},
 				{Reason: "PUBLICATION_ALTERED", NeedsAction: true},
 				{Reason: "SLOT_AT_RISK"},
 				{Reason: "WAL_RETAINED"},
 				{Reason: "SOURCE_NOT_INSPECTED"},
 			},
-		}}}},
+		}}},
 		concerns: []*weirv1.Concern{
 			{Reason: "CHANGEFEED_LAGGING", Changefeed: "f"},
 			{Reason: "VERIFICATION_INCOMPLETE", Changefeed: "f"},

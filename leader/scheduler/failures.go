@@ -92,7 +92,7 @@ func (h *past) attribute(view *fsm.View, runs []run) {
 // attributeFailures marks the failures of one dispatcher that its previous run does not explain. It returns the latest move that failed
 // at its destination, if any.
 func attributeFailures(runs []*run) (failedMove *run) {
-	before := &run{PlacementRecord: fsm.PlacementRecord{Reason: fsm.EndedByGoodbye}}
+	before := &run{Reason: fsm.EndedByGoodbye}
 	var origin fsm.NodeName
 	for _, r := range runs {
 		if r.Failed() && r.RanMS < longRunMS {

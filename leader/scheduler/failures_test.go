@@ -112,8 +112,8 @@ func TestWorkLeavesANodeThatCannotReachItsSink(t *testing.T) {
 	r.feed("a", 9)
 	r.pass(2)
 	r.in.Checks = []scheduler.Check{
-		{Route: scheduler.Route{Incarnation: r.incarnation("n1"), Changefeed: 1}},
-		{Route: scheduler.Route{Incarnation: r.incarnation("n2"), Changefeed: 1}},
+		{Incarnation: r.incarnation("n1"), Changefeed: 1},
+		{Incarnation: r.incarnation("n2"), Changefeed: 1},
 	}
 	require.Empty(t, r.pass(60), "the sink is down for everyone")
 	r.in.Checks[1].OK = true
@@ -127,7 +127,7 @@ func TestAnOutageDoesNotBlockADrain(t *testing.T) {
 	r.feed("a", 9)
 	r.pass(2)
 	origin := scheduler.Route{Incarnation: r.incarnation("n1"), Changefeed: 1}
-	r.in.Checks = []scheduler.Check{{Route: scheduler.Route{Incarnation: r.incarnation("n2"), Changefeed: 1}}, {Route: origin, OK: true}}
+	r.in.Checks = []scheduler.Check{{Incarnation: r.incarnation("n2"), Changefeed: 1}, {Route: origin, OK: true}}
 	r.must(&fsm.StartDrain{Node: "n1"})
 	r.pass(5)
 	require.Equal(t, map[string]int{"n1": 5, "n2": 5}, r.counts("a"), "only the draining node can do the work")

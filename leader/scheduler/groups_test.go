@@ -47,7 +47,7 @@ func (w *world) endShard(id fsm.DispatcherID, reason string, fatal bool) {
 	row, _ := w.s.Dispatcher(id)
 	n, _ := w.s.NodeOf(row.Incarnation)
 	w.must(&fsm.ReportPlacements{Node: n.Name, Incarnation: n.Incarnation, Reports: []fsm.PlacementReport{{
-		PlacementPosition: fsm.PlacementPosition{Dispatcher: id, Epoch: row.Epoch}, What: fsm.ReportStopped, Reason: reason, Fatal: fatal,
+		Dispatcher: id, Epoch: row.Epoch, What: fsm.ReportStopped, Reason: reason, Fatal: fatal,
 	}}})
 }
 

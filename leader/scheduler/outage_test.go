@@ -17,7 +17,7 @@ func TestTheEndOfAnOutageEndsTheBackoff(t *testing.T) {
 	}
 	w.wait(1000)
 	feed, _ := w.s.Changefeed("a")
-	passed := scheduler.Check{Route: scheduler.Route{Incarnation: n1, Changefeed: feed.ID}, OK: true}
+	passed := scheduler.Check{Incarnation: n1, Changefeed: feed.ID, OK: true}
 	plan := func() []string { return shown(w.place(scheduler.Input{Checks: []scheduler.Check{passed}})) }
 	require.Empty(t, plan(), "checks that have always passed say nothing about the failures")
 

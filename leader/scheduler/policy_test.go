@@ -32,7 +32,7 @@ func (r rated) Rate(row fsm.Dispatcher) (uint64, bool) {
 func (r rated) Busiest(inc fsm.Incarnation) (out []scheduler.Busy) {
 	for row := range r.w.s.DispatchersOn(inc) {
 		if rate := r.row[row.ID]; rate > 0 {
-			out = append(out, scheduler.Busy{Pair: fsm.Pair{Dispatcher: row.ID, Epoch: row.Epoch}, Rate: rate})
+			out = append(out, scheduler.Busy{Dispatcher: row.ID, Epoch: row.Epoch, Rate: rate})
 		}
 	}
 	slices.SortStableFunc(out, func(a, b scheduler.Busy) int { return int(b.Rate) - int(a.Rate) })

@@ -81,7 +81,7 @@ func (r fixedRates) Node(inc fsm.Incarnation) (sum uint64, known bool) {
 func (r fixedRates) Busiest(inc fsm.Incarnation) (busy []scheduler.Busy) {
 	for row := range r.w.s.DispatchersOn(inc) {
 		if rate := r.of[row.ID]; rate > 0 {
-			busy = append(busy, scheduler.Busy{Pair: fsm.Pair{Dispatcher: row.ID, Epoch: row.Epoch}, Rate: rate})
+			busy = append(busy, scheduler.Busy{Dispatcher: row.ID, Epoch: row.Epoch, Rate: rate})
 		}
 	}
 	return busy

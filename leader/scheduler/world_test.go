@@ -108,7 +108,7 @@ func (w *world) report(inc fsm.Incarnation, id fsm.DispatcherID, what fsm.Report
 	row, _ := w.s.Dispatcher(id)
 	n, _ := w.s.NodeOf(inc)
 	w.must(&fsm.ReportPlacements{Node: n.Name, Incarnation: inc, Reports: []fsm.PlacementReport{{
-		PlacementPosition: fsm.PlacementPosition{Dispatcher: id, Epoch: row.Epoch}, What: what,
+		Dispatcher: id, Epoch: row.Epoch, What: what,
 	}}})
 }
 

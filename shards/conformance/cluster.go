@@ -83,7 +83,7 @@ type heartbeat struct {
 
 func newCluster() *cluster {
 	return &cluster{
-		ledger: ledger{placements: map[uint64]*placement{}}, generation: firstGeneration, term: 5, index: 1000, count: shardCount, members: 1,
+		placements: map[uint64]*placement{}, generation: firstGeneration, term: 5, index: 1000, count: shardCount, members: 1,
 	}
 }
 

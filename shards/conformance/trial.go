@@ -51,7 +51,7 @@ type trial struct {
 func runCheck(ctx context.Context, config *Config, k check) Result {
 	t := &trial{
 		cluster: newCluster(), config: config, done: ctx.Done(), configured: 1, credentials: insecure.NewCredentials(),
-		application: application{replies: map[callback]string{}, calls: map[callback][]url.Values{}},
+		replies: map[callback]string{}, calls: map[callback][]url.Values{},
 	}
 	result := Result{Name: k.name, Rule: k.rule}
 	ended := make(chan struct{})

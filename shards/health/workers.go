@@ -20,7 +20,7 @@ func (e *Evaluator) readWorkers() {
 		if n.Status != fsm.NodeStatusLive {
 			continue
 		}
-		w := &worker{Node: n, Contact: liveness.Contact{Heard: true}}
+		w := &worker{Node: n, Heard: true}
 		if e.Contact != nil {
 			w.Contact = e.Contact(&n)
 			w.Silent = w.Silent || (unowned && !w.Heard && n.RegisteredAt < e.meta.BeganAt)

@@ -29,7 +29,7 @@ type request struct {
 }
 
 func (o *ownership) newRequest(parent context.Context, key string, n nesting) *request {
-	return &request{requestContext: requestContext{parent: parent, shard: o.patience}, ownership: o, key: key, nesting: n}
+	return &request{parent: parent, shard: o.patience, ownership: o, key: key, nesting: n}
 }
 
 func requestOf(ctx context.Context) *request {

@@ -53,7 +53,7 @@ func (c *claim) complete(ctx context.Context, l *link) error {
 	}
 	work := c.shard.Work()
 	owner := &sqlfence.Owner{
-		Keys: sqlfence.Keys{Shard: work.Shard, Modulus: uint64(work.ShardCount)}, Token: uint64(c.shard.Epoch()), Dialect: l.dialect(),
+		Shard: work.Shard, Modulus: uint64(work.ShardCount), Token: uint64(c.shard.Epoch()), Dialect: l.dialect(),
 		Cluster: c.shard.Incarnation().Cluster, Group: work.Group, Worker: string(c.shard.Worker().Name),
 		ForbidDDL: c.shard.Worker().ForbidDDL, Notes: c.shard.Notes(),
 	}

@@ -20,7 +20,6 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/testing/memlog"
-	"github.com/weir-project/weir/internal/testing/memlog/backend"
 )
 
 // ClusterID is the id of every cluster of this package.
@@ -82,7 +81,7 @@ func NewAt(tb testing.TB, level uint32, servers int, options ...Option) *Cluster
 func (c *Cluster) start(id fsm.ServerID, ids []fsm.ServerID, options []Option) {
 	c.tb.Helper()
 	s := &Server{
-		Replica: &Replica{Leader: backend.Leader{Log: c.Log.Log, Self: server.RaftMember{ID: id}}, members: ids, contact: true},
+		Replica: &Replica{Log: c.Log.Log, Self: server.RaftMember{ID: id}, members: ids, contact: true},
 		Address: Address(id), listener: bufconn.Listen(1 << 16), done: make(chan error, 1),
 	}
 	config := server.Config{

@@ -128,6 +128,6 @@ func (l *Log) Report(tb testing.TB, id fsm.DispatcherID, what fsm.ReportKind) {
 	n, ok := v.NodeOf(d.Incarnation)
 	require.True(tb, ok)
 	l.MustApply(tb, &fsm.ReportPlacements{Node: n.Name, Incarnation: n.Incarnation, Reports: []fsm.PlacementReport{
-		{PlacementPosition: fsm.PlacementPosition{Dispatcher: id, Epoch: d.Epoch}, What: what},
+		{Dispatcher: id, Epoch: d.Epoch, What: what},
 	}})
 }

@@ -7,7 +7,6 @@ import (
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
 	"google.golang.org/grpc"
-	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/weir-project/weir/api/internal/bounds"
@@ -86,7 +85,7 @@ type marshaler struct{ *runtime.JSONPb }
 
 func newMarshaler() marshaler {
 	// With default values, a script need not know that a missing count means zero.
-	return marshaler{&runtime.JSONPb{MarshalOptions: protojson.MarshalOptions{EmitDefaultValues: true}}}
+	return marshaler{&runtime.JSONPb{EmitDefaultValues: true}}
 }
 
 func (m marshaler) Marshal(v any) ([]byte, error) {

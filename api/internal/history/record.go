@@ -106,7 +106,7 @@ func parseRecord(data []byte) *record {
 		return nil
 	}
 	return &record{
-		key:    key{unixMS: int64(unixMS), id: binary.BigEndian.Uint64(data[21:])},
+		unixMS: int64(unixMS), id: binary.BigEndian.Uint64(data[21:]),
 		stream: stream(data[12]), index: binary.BigEndian.Uint64(data[29:]), payload: bytes.Clone(data[headerSize:]),
 	}
 }

@@ -99,7 +99,7 @@ func (r *rig) failStart(inc fsm.Incarnation, id fsm.DispatcherID) {
 	r.apply(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: id, To: "n1"})
 	row, _ := r.state.Dispatcher(id)
 	r.apply(&fsm.ReportPlacements{Node: "n1", Incarnation: inc, Reports: []fsm.PlacementReport{{
-		PlacementPosition: fsm.PlacementPosition{Dispatcher: id, Epoch: row.Epoch}, What: fsm.ReportStartFailed,
+		Dispatcher: id, Epoch: row.Epoch, What: fsm.ReportStartFailed,
 		Reason: "SINK_ERROR", Detail: "x://u:hunter2@db is down. Next step: Start it.",
 	}}})
 }
@@ -141,7 +141,7 @@ func TestRequestsNameTheirRequester(t *testing.T) {
 			r.apply(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: id, To: "n1"})
 			row, _ := r.state.Dispatcher(id)
 			r.apply(&fsm.ReportPlacements{Node: "n1", Incarnation: inc, Reports: []fsm.PlacementReport{{
-				PlacementPosition: fsm.PlacementPosition{Dispatcher: id, Epoch: row.Epoch}, What: fsm.ReportRunning,
+				Dispatcher: id, Epoch: row.Epoch, What: fsm.ReportRunning,
 			}}})
 		}
 		r.rounds(1)

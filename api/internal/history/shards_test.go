@@ -16,7 +16,7 @@ func (r *rig) runShards(worker fsm.NodeName, ids ...fsm.DispatcherID) {
 		r.apply(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: id, To: worker})
 		row, _ := r.state.Dispatcher(id)
 		r.apply(&fsm.ReportPlacements{Node: worker, Incarnation: inc, Reports: []fsm.PlacementReport{
-			{PlacementPosition: fsm.PlacementPosition{Dispatcher: id, Epoch: row.Epoch}, What: fsm.ReportRunning},
+			{Dispatcher: id, Epoch: row.Epoch, What: fsm.ReportRunning},
 		}})
 	}
 }

@@ -16,7 +16,7 @@ const (
 )
 
 func filler(unixMS int64, size int) *record {
-	return &record{stream: concernStream, key: key{unixMS: unixMS}, payload: bytes.Repeat([]byte("x"), size)}
+	return &record{stream: concernStream, unixMS: unixMS, payload: bytes.Repeat([]byte("x"), size)}
 }
 
 func openFiles(dir string) *files {

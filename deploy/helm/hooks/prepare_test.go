@@ -36,7 +36,7 @@ func TestTheFirstHookRepairsAnInstallationOfRelease040(t *testing.T) {
 			w.put("w-servers", record{
 				"servers": "a b c", "a.yaml": "peer: a=raft=api\n", "b.yaml": "peer: b=raft=api\njoin: w\n", "c.yaml": "peer: c=raft=api\njoin: w\n",
 			})
-			require.NoError(t, w.apply(values{}, values{servers: "a b c", template: template{release040: true}}))
+			require.NoError(t, w.apply(values{}, values{servers: "a b c", release040: true}))
 			w.settle()
 			if state == "without the record" {
 				delete(w.stored, "w-servers")

@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // barrierStallMS is how long a barrier may be open before it counts as stalled, unless its deadline is shorter.
@@ -59,12 +58,10 @@ func (e *evaluation) describeBarrier(b fsm.Barrier) string {
 
 func (e *evaluation) undecided(b fsm.Barrier) Concern {
 	return Concern{
-		Message: advice.Message{
-			Summary:  e.summary("needs a decision about the barrier at " + b.Key.At.String()),
-			Cause:    "Its writer has ended, and it is unknown whether the change reached the sink.",
-			NextStep: "Check whether the sink has the change, and record the answer with weir barrier decide.",
-		},
-		Reason: ReasonBarrierUndecided, Subject: fmt.Sprintf("barrier %s of changefeed %s", b.Key.At, e.feed.Name), NeedsAction: true,
+		Summary:  e.summary("needs a decision about the barrier at " + b.Key.At.String()),
+		Cause:    "Its writer has ended, and it is unknown whether the change reached the sink.",
+		NextStep: "Check whether the sink has the change, and record the answer with weir barrier decide.",
+		Reason:   ReasonBarrierUndecided, Subject: fmt.Sprintf("barrier %s of changefeed %s", b.Key.At, e.feed.Name), NeedsAction: true,
 		Command: e.command("barrier get") + " " + b.Key.At.String(), SinceMS: e.wall(b.OpenedMS), Index: b.GrantedAt, Barrier: b.Key.At,
 	}
 }

@@ -36,8 +36,10 @@ func (e *evaluation) checkCatalogs(only *fsm.Table) {
 }
 
 func (e *evaluation) differenceConcern(f *inspection.Finding) Concern {
-	c := Concern{Command: e.command("changefeed check")}
-	c.Summary = e.summary("cannot be compared with the catalogs of its source and sink")
+	c := Concern{
+		Command: e.command("changefeed check"),
+		Summary: e.summary("cannot be compared with the catalogs of its source and sink"),
+	}
 	if f.Reason != inspection.ReasonNotReconciled {
 		predicates := map[string]string{
 			inspection.ReasonNotReplicated: "is not replicated", inspection.ReasonLeftOver: "is left over at the sink",

@@ -64,7 +64,7 @@ func (e *evaluation) command(words string) string {
 func (e *evaluation) tableConcern(table fsm.Table, predicate, words string) Concern {
 	name := refOf(table)
 	return Concern{
-		Message: advice.Message{Summary: fmt.Sprintf("Table %s of changefeed %s %s.", name, e.feed.Name, predicate)},
+		Summary: fmt.Sprintf("Table %s of changefeed %s %s.", name, e.feed.Name, predicate),
 		Subject: fmt.Sprintf("table %s of changefeed %s", name, e.feed.Name), Table: name, NeedsAction: true,
 		Command: e.command(words) + " --table " + shellword.Quote(name.String()),
 	}

@@ -66,8 +66,10 @@ func (e *evaluation) describeLag(lagMS int64) string {
 }
 
 func (e *evaluation) listLag(episode lagEpisode) {
-	c := Concern{Reason: ReasonLagging, SinceMS: episode.sinceMS, Dispatcher: episode.slowest.dispatcher, Command: e.command("table list")}
-	c.Summary = e.summary(fmt.Sprintf("is %s behind its source (threshold %s)", seconds(episode.slowest.lagMS), seconds(e.thresholdMS())))
+	c := Concern{
+		Reason: ReasonLagging, SinceMS: episode.sinceMS, Dispatcher: episode.slowest.dispatcher, Command: e.command("table list"),
+		Summary: e.summary(fmt.Sprintf("is %s behind its source (threshold %s)", seconds(episode.slowest.lagMS), seconds(e.thresholdMS()))),
+	}
 	row, _ := e.View.Dispatcher(c.Dispatcher)
 	slowest := "The changefeed"
 	if table, exists := e.View.Table(row.Table); exists && !table.Trigger {

@@ -101,16 +101,17 @@ func (e *evaluation) sourceConcern(f inspection.Finding) Concern {
 	c := Concern{
 		Reason: f.Reason, Subject: "source of changefeed " + e.feed.Name, NeedsAction: f.NeedsAction, SinceMS: f.SinceMS,
 		Command: cmp.Or(f.Command, e.command("changefeed get")),
+
+		Summary: e.summary(cmp.Or(map[string]string{
+			inspection.ReasonSlotLost:           "has lost its replication slot",
+			inspection.ReasonPublicationLost:    "has lost its publication",
+			inspection.ReasonDiverged:           "has read changes that its source no longer has",
+			inspection.ReasonPublicationAltered: "is missing changes of some tables",
+			inspection.ReasonSlotAtRisk:         "is at risk of losing its replication slot",
+			inspection.ReasonWALRetained:        "makes WAL pile up at its source",
+			inspection.ReasonNotInspected:       "cannot have its source inspected",
+		}[f.Reason], "has a problem at its source")),
 	}
-	c.Summary = e.summary(cmp.Or(map[string]string{
-		inspection.ReasonSlotLost:           "has lost its replication slot",
-		inspection.ReasonPublicationLost:    "has lost its publication",
-		inspection.ReasonDiverged:           "has read changes that its source no longer has",
-		inspection.ReasonPublicationAltered: "is missing changes of some tables",
-		inspection.ReasonSlotAtRisk:         "is at risk of losing its replication slot",
-		inspection.ReasonWALRetained:        "makes WAL pile up at its source",
-		inspection.ReasonNotInspected:       "cannot have its source inspected",
-	}[f.Reason], "has a problem at its source"))
 	c.explain(advice.Parse(f.Detail), "Check the source.")
 	c.NextStep = cmp.Or(f.NextStep, c.NextStep)
 	retains := f.Reason == inspection.ReasonSlotAtRisk || f.Reason == inspection.ReasonWALRetained

@@ -74,8 +74,10 @@ func (e *evaluation) listStall(sinceMS int64) bool {
 	if f.severity == unschedulable {
 		kind = stallKind{"has no agent to run on", true}
 	}
-	c := Concern{Reason: f.reason, SinceMS: sinceMS, Dispatcher: f.dispatcher}
-	c.Summary = e.summary(kind.predicate + e.stalledTablesText())
+	c := Concern{
+		Reason: f.reason, SinceMS: sinceMS, Dispatcher: f.dispatcher,
+		Summary: e.summary(kind.predicate + e.stalledTablesText()),
+	}
 	c.explain(f.message(), "Read the log of the agent that the command below names. The changefeed retries meanwhile.")
 	c.NeedsAction = kind.permanent || e.NowMS-sinceMS >= patienceMS || f.barrier.StuckAt != 0
 	e.adviseOnStall(&c, f)

@@ -34,8 +34,10 @@ func (e *evaluation) checkStatus() {
 
 func (e *evaluation) checkFailed(f finding) {
 	f.reason, f.detail = cmp.Or(e.feed.Reason, fsm.ChangefeedFailed.String()), e.feed.Detail
-	c := Concern{Reason: f.reason, NeedsAction: true, Index: e.feed.StatusAt, Dispatcher: e.feed.FailedBy, Command: e.command("changefeed resume")}
-	c.Summary = e.summary("has failed, and replicates nothing")
+	c := Concern{
+		Reason: f.reason, NeedsAction: true, Index: e.feed.StatusAt, Dispatcher: e.feed.FailedBy, Command: e.command("changefeed resume"),
+		Summary: e.summary("has failed, and replicates nothing"),
+	}
 	c.explain(advice.Parse(fsm.DisplayText(f.detail)), "Correct that error.")
 	switch {
 	case e.inspected.Loss() != nil || inspection.NeedsNewCopy(f.reason):
@@ -57,9 +59,11 @@ func (e *evaluation) checkPaused(f finding) {
 		e.add(f)
 		return
 	}
-	c := Concern{Index: e.feed.StatusAt, Command: e.command("changefeed resume")}
-	c.Summary = e.summary("was paused by " + cmp.Or(e.feed.StatusBy, "an unnamed requester"))
-	c.NextStep = "Resume it, or remove it if it is no longer needed. Its source has to keep all changes meanwhile."
+	c := Concern{
+		Index: e.feed.StatusAt, Command: e.command("changefeed resume"),
+		Summary:  e.summary("was paused by " + cmp.Or(e.feed.StatusBy, "an unnamed requester")),
+		NextStep: "Resume it, or remove it if it is no longer needed. Its source has to keep all changes meanwhile.",
+	}
 	e.report(f, c)
 }
 
@@ -73,8 +77,10 @@ func (e *evaluation) checkRemoving(f finding) {
 		e.add(f)
 		return
 	}
-	c := Concern{NeedsAction: true, Command: e.command("changefeed remove") + " --keep-slot"}
-	c.Summary = e.summary("cannot drop its replication slot, which still retains WAL")
+	c := Concern{
+		NeedsAction: true, Command: e.command("changefeed remove") + " --keep-slot",
+		Summary: e.summary("cannot drop its replication slot, which still retains WAL"),
+	}
 	c.explain(advice.Parse(e.feed.Detail), "Restore the agents' access to the source.")
 	c.then("Run the command below only if the source is gone for good.")
 	f.severity, f.reason = failing, ReasonCleanupFailed
@@ -93,8 +99,10 @@ func (e *evaluation) checkCreating(f finding) {
 		e.add(f)
 		return
 	}
-	c := Concern{NeedsAction: e.NowMS-f.sinceMS >= patienceMS}
-	c.Summary = e.summary("is still being created")
+	c := Concern{
+		NeedsAction: e.NowMS-f.sinceMS >= patienceMS,
+		Summary:     e.summary("is still being created"),
+	}
 	c.explain(f.message(), "End the long transactions at the source, or remove the changefeed.")
 	e.report(f, c)
 }

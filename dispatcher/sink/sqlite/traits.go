@@ -71,7 +71,7 @@ func definitions(ctx context.Context, tx sqltoken.Tx, condition string, args ...
 		if err := rows.Scan(&rowid, &name, &statement); err != nil {
 			return nil, err
 		}
-		all[name] = &replica.Outline{Version: statement, Traits: replica.Traits{Definition: append(columnTraits(statement), fmt.Sprint("rowid ", rowid))}}
+		all[name] = &replica.Outline{Version: statement, Definition: append(columnTraits(statement), fmt.Sprint("rowid ", rowid))}
 	}
 	return all, rows.Err()
 }

@@ -204,7 +204,7 @@ func (s *Source) openWal2json(
 	if err != nil {
 		return nil, err
 	}
-	r := &reader{readerBase: readerBase{source: s, upstream: s.acquireUpstream(*loc, slot.Name, wal2json)}, spec: spec, until: until}
+	r := &reader{source: s, upstream: s.acquireUpstream(*loc, slot.Name, wal2json), spec: spec, until: until}
 	r.timeline, _ = spec.Timeline.(*placementTimeline)
 	r.missing.Store(missing)
 	r.copying = !spec.Trigger && needsInitialCopy(&spec)

@@ -120,7 +120,7 @@ func (s *Source) openTracked(
 		return nil, err
 	}
 	r := &trackedReader{
-		readerBase: readerBase{source: s, upstream: u, timeline: timeline}, spec: spec, oid: oid,
+		source: s, upstream: u, timeline: timeline, spec: spec, oid: oid,
 		access: &tableAccess{upstream: u, name: spec.Table.Ref(), oid: uint32(spec.SourceID), catalog: installed.catalog},
 		read:   spec.Start, delivered: spec.Start, before: spool{dir: s.cfg.SpoolDir}, after: spool{dir: s.cfg.SpoolDir},
 	}

@@ -129,7 +129,7 @@ func (w *worker) kill() {
 }
 
 func named(node fsm.NodeName, dirs ...string) workerConfig {
-	return workerConfig{Worker: Worker{Node: node, Incarnation: 7, BootID: NewBootID()}, Dirs: dirs}
+	return workerConfig{Node: node, Incarnation: 7, BootID: NewBootID(), Dirs: dirs}
 }
 
 // reports is what the witnesses of a test have told the cluster.

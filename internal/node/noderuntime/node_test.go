@@ -271,8 +271,8 @@ func TestARunnerStartsOnceAndIsReportedAsStoppedOnlyAfterItReturns(t *testing.T)
 		pass(time.Millisecond)
 		reports := r.requireKinds(t, 10, fsm.ReportRunning, fsm.ReportStopped)
 		require.Equal(t, fsm.PlacementReport{
-			PlacementPosition: fsm.PlacementPosition{Dispatcher: 1, Epoch: 10, HasPosition: true, Position: fsm.Position{TS: 10}},
-			What:              fsm.ReportStopped,
+			Dispatcher: 1, Epoch: 10, HasPosition: true, Position: fsm.Position{TS: 10},
+			What: fsm.ReportStopped,
 		}, reports[1])
 		require.Zero(t, r.node.Status(nil).Ranges)
 		require.NoError(t, r.shutDown())

@@ -118,8 +118,8 @@ func (p *Placement) run() {
 // placementReport returns "start failed" for the failure of a placement that never ran, and otherwise "stopped".
 func (f FinalReport) placementReport(pair session.Pair, ran bool) fsm.PlacementReport {
 	r := fsm.PlacementReport{
-		PlacementPosition: fsm.PlacementPosition{Dispatcher: pair.Dispatcher, Epoch: pair.Epoch},
-		What:              fsm.ReportStopped, Reason: f.Reason, Detail: TruncateDetail(f.Detail), Fatal: f.Fatal, Notes: f.Notes,
+		Dispatcher: pair.Dispatcher, Epoch: pair.Epoch,
+		What: fsm.ReportStopped, Reason: f.Reason, Detail: TruncateDetail(f.Detail), Fatal: f.Fatal, Notes: f.Notes,
 	}
 	if !ran && f.Reason != "" {
 		r.What = fsm.ReportStartFailed

@@ -38,11 +38,11 @@ func fromNodeMessages() map[string]session.FromNode {
 		}},
 		"report": {Report: &session.Report{Reports: []fsm.PlacementReport{
 			{
-				PlacementPosition: fsm.PlacementPosition{Dispatcher: 1, Epoch: 2, HasPosition: true, Position: anyPosition(0, fsm.StageNone)},
-				What:              fsm.ReportStopped, Reason: "R", Detail: "d",
+				Dispatcher: 1, Epoch: 2, HasPosition: true, Position: anyPosition(0, fsm.StageNone),
+				What: fsm.ReportStopped, Reason: "R", Detail: "d",
 			},
-			{PlacementPosition: fsm.PlacementPosition{Dispatcher: 3, Epoch: 4}, What: fsm.ReportRunning},
-			{PlacementPosition: fsm.PlacementPosition{Dispatcher: 5, Epoch: 6}, What: fsm.ReportStartFailed, Fatal: true},
+			{Dispatcher: 3, Epoch: 4, What: fsm.ReportRunning},
+			{Dispatcher: 5, Epoch: 6, What: fsm.ReportStartFailed, Fatal: true},
 		}}},
 		"barrier reports": {Barrier: &session.BarrierReport{Seq: 1, Reports: barrierReports()}},
 		"list":            {List: &session.List{Pairs: []session.Pair{{Dispatcher: 1, Epoch: 2}, {Dispatcher: 3, Epoch: 4}}}},
@@ -100,7 +100,7 @@ func fromLeaderMessages() map[string]session.FromLeader {
 		"release":        {Release: &session.Release{Changefeed: 7, Run: 2, Watermark: fsm.Position{TS: 1 << 50, Stage: fsm.StageRows}}},
 		"ask barriers":   {AskBarriers: &session.AskBarriers{Key: someKey(fsm.StageDDL)}},
 		"report ack": {ReportAck: &session.ReportAck{Term: 1, Index: 2, Pairs: []session.ReportedPair{
-			{Pair: session.Pair{Dispatcher: 3, Epoch: 4}, What: fsm.ReportStopped},
+			{Dispatcher: 3, Epoch: 4, What: fsm.ReportStopped},
 		}}},
 		"ask list": {AskList: &session.AskList{}},
 		"close":    {Close: &session.Close{Reason: "R", Text: "t", Leader: "l"}},

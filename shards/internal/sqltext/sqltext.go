@@ -39,9 +39,9 @@ func (s Syntax) Ends(text string) bool {
 // the text must then be safe under every mode.
 func MayEndMySQL(text string, several bool) string {
 	for _, quoting := range []lexer{
-		{Syntax: Syntax{MySQL: true, Backslashes: true}},
-		{Syntax: Syntax{MySQL: true, Backslashes: true}, ansiQuotes: true},
-		{Syntax: Syntax{MySQL: true}},
+		{MySQL: true, Backslashes: true},
+		{MySQL: true, Backslashes: true, ansiQuotes: true},
+		{MySQL: true},
 	} {
 		l := quoting
 		for l.rest = text; l.rest != ""; l.skipStatement() {

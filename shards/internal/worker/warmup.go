@@ -83,7 +83,7 @@ func (u *warmUp) needsRetry(move fsm.OpID) bool { return u.failed() && move != u
 
 // report returns the result of a warm-up that is done.
 func (u *warmUp) report(id fsm.DispatcherID) fsm.PlacementReport {
-	r := fsm.PlacementReport{PlacementPosition: fsm.PlacementPosition{Dispatcher: id, Epoch: fsm.Epoch(u.move)}, What: fsm.ReportWarm}
+	r := fsm.PlacementReport{Dispatcher: id, Epoch: fsm.Epoch(u.move), What: fsm.ReportWarm}
 	if u.err != nil {
 		r.What, r.Reason, r.Detail = fsm.ReportStartFailed, fsm.WarmUpFailed, noderuntime.TruncateDetail(u.err.Error())
 	}

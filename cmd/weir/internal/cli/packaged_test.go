@@ -47,7 +47,7 @@ func TestThePackagesCertificateIsPresentedOnlyToALocalServerWithTLS(t *testing.T
 		"weir dev":             {call.Connection{Servers: []string{dev}}, dir, identity.Files{}},
 		"another machine":      {call.Connection{Servers: []string{packaged, "192.0.2.1:7401"}}, dir, identity.Files{}},
 		"no package":           {call.Connection{Servers: []string{packaged}}, t.TempDir(), identity.Files{}},
-		"another certificate":  {call.Connection{Servers: []string{packaged}, TLSFlags: call.TLSFlags{TLSCert: "own"}}, dir, identity.Files{Cert: "own"}},
+		"another certificate":  {call.Connection{Servers: []string{packaged}, TLSCert: "own"}, dir, identity.Files{Cert: "own"}},
 	} {
 		c.flags.UsePackagedCertificate(t.Context(), c.dir)
 		require.Equal(t, c.want, c.flags.Files(), name)

@@ -75,7 +75,7 @@ func newScriptedRig(t *testing.T) *rig {
 func newScriptedRigAt(t *testing.T, level uint32) *rig {
 	t.Helper()
 	log, listener := memlog.New(clock.NewBubble()), bufconn.Listen(1<<16)
-	script := &scriptedLog{Leader: backend.Leader{Log: log, Self: server.RaftMember{ID: "s1", Voter: true}}}
+	script := &scriptedLog{Log: log, Self: server.RaftMember{ID: "s1", Voter: true}}
 	r := &rig{
 		t: t, timeout: "1m", propose: script.Propose, view: log.View, script: script,
 		dial: func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) },
@@ -143,7 +143,7 @@ func (r *rig) settle() {
 			if what, due := reports[d.Phase]; due {
 				n, _ := r.view().NodeOf(d.Incarnation)
 				r.apply(&fsm.ReportPlacements{Node: n.Name, Incarnation: n.Incarnation, Reports: []fsm.PlacementReport{
-					{PlacementPosition: fsm.PlacementPosition{Dispatcher: d.ID, Epoch: d.Epoch}, What: what},
+					{Dispatcher: d.ID, Epoch: d.Epoch, What: what},
 				}})
 			}
 		}

@@ -208,8 +208,8 @@ func TestEntriesOfLevel7AreListedWithoutTheTextOfWorkers(t *testing.T) {
 		r.apply(start)
 		row, _ = r.view().Dispatcher(row.ID)
 		r.apply(&fsm.ReportPlacements{Node: "lemur/w1", Incarnation: row.Incarnation, Reports: []fsm.PlacementReport{{
-			PlacementPosition: fsm.PlacementPosition{Dispatcher: row.ID, Epoch: row.Epoch},
-			What:              fsm.ReportStartFailed, Reason: fsm.EndedByHandler, Detail: applicationSecret, Fatal: true,
+			Dispatcher: row.ID, Epoch: row.Epoch,
+			What: fsm.ReportStartFailed, Reason: fsm.EndedByHandler, Detail: applicationSecret, Fatal: true,
 		}}})
 		_, err := r.propose(t.Context(), fsm.Proposal{Command: start}) // its rejection quotes the error
 		require.NoError(t, err)

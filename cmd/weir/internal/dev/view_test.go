@@ -14,9 +14,9 @@ import (
 func crowdedScene() viewState {
 	s := viewState{fetchErr: strings.Repeat("no leader ", 20), barriers: []show.Barrier{{Statement: "alter\ntable \x1b[2J"}}}
 	for id := range uint64(40) {
-		s.dispatchers = append(s.dispatchers, row{Dispatcher: show.Dispatcher{
+		s.dispatchers = append(s.dispatchers, row{
 			ID: id, Table: "public.pgbench_accounts", Keys: "[(25000), (50000))", Phase: "starting", Epoch: "29935634.113",
-		}})
+		})
 	}
 	return s
 }

@@ -17,6 +17,7 @@ func (s *openStream) Send(session.FromNode) error {
 	s.sent++
 	return nil
 }
+
 func (s *openStream) Recv() (session.FromLeader, error)          { return session.FromLeader{}, nil }
 func (s *openStream) Close()                                     { s.closed++ }
 func (s *openStream) Goodbye(context.Context, fsm.Goodbye) error { return nil }

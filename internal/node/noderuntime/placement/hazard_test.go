@@ -121,7 +121,7 @@ func (m *orderModel) happen() {
 
 func (m *orderModel) finish(p session.Pair, what fsm.ReportKind) {
 	delete(m.runs, p)
-	r := fsm.PlacementReport{PlacementPosition: fsm.PlacementPosition{Dispatcher: p.Dispatcher, Epoch: p.Epoch}, What: what}
+	r := fsm.PlacementReport{Dispatcher: p.Dispatcher, Epoch: p.Epoch, What: what}
 	m.table.End(p, r)
 	if m.mutant == "forget at once" {
 		m.reports = append(m.reports, r)
@@ -150,7 +150,7 @@ func (m *orderModel) applyReport() {
 	}
 	*m.queue() = append(*m.queue(), session.FromLeader{ReportAck: &session.ReportAck{
 		Term: m.term, Index: m.index,
-		Pairs: []session.ReportedPair{{Pair: session.Pair{Dispatcher: r.Dispatcher, Epoch: r.Epoch}, What: r.What}},
+		Pairs: []session.ReportedPair{{Dispatcher: r.Dispatcher, Epoch: r.Epoch, What: r.What}},
 	}})
 }
 

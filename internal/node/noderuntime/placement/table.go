@@ -129,7 +129,7 @@ func (t *Table) Stop(p session.Pair) (held bool) {
 	case e == nil:
 		t.pairs[p] = &Entry{pair: p}
 		t.End(p, fsm.PlacementReport{
-			PlacementPosition: fsm.PlacementPosition{Dispatcher: p.Dispatcher, Epoch: p.Epoch}, What: fsm.ReportStopped,
+			Dispatcher: p.Dispatcher, Epoch: p.Epoch, What: fsm.ReportStopped,
 		})
 		return false
 	case e.ended:
@@ -147,7 +147,7 @@ func (t *Table) Running(p session.Pair) {
 		return
 	}
 	t.post(e, fsm.PlacementReport{
-		PlacementPosition: fsm.PlacementPosition{Dispatcher: p.Dispatcher, Epoch: p.Epoch}, What: fsm.ReportRunning,
+		Dispatcher: p.Dispatcher, Epoch: p.Epoch, What: fsm.ReportRunning,
 	})
 }
 

@@ -11,7 +11,7 @@ import (
 )
 
 var stoppedReport = fsm.PlacementReport{
-	PlacementPosition: fsm.PlacementPosition{Dispatcher: 1, Epoch: 50}, What: fsm.ReportStopped,
+	Dispatcher: 1, Epoch: 50, What: fsm.ReportStopped,
 }
 
 func ackOf(p session.Pair, what fsm.ReportKind) []session.ReportedPair {

@@ -60,7 +60,7 @@ func (c *cluster) obey() bool {
 	for n := range view.Nodes() {
 		var reports []fsm.PlacementReport
 		for o := range view.Orders(n.Incarnation) {
-			report := fsm.PlacementReport{PlacementPosition: fsm.PlacementPosition{Dispatcher: o.Dispatcher, Epoch: o.Epoch}}
+			report := fsm.PlacementReport{Dispatcher: o.Dispatcher, Epoch: o.Epoch}
 			report.What = c.outcome(n.Name, o.Kind)
 			reports = append(reports, report)
 		}

@@ -38,7 +38,7 @@ func (l *Loads) update(view *fsm.View) {
 		for row := range view.DispatchersOn(n.Incarnation) {
 			if rate := l.rates[row.ID]; rate > 0 {
 				load.total += rate
-				load.busiest = append(load.busiest, scheduler.Busy{Pair: fsm.Pair{Dispatcher: row.ID, Epoch: row.Epoch}, Rate: rate})
+				load.busiest = append(load.busiest, scheduler.Busy{Dispatcher: row.ID, Epoch: row.Epoch, Rate: rate})
 			}
 		}
 		slices.SortStableFunc(load.busiest, func(a, b scheduler.Busy) int { return cmp.Compare(b.Rate, a.Rate) })
