@@ -5,9 +5,9 @@ func availabilityBugs() []seededBug {
 	return []seededBug{
 		{
 			id: "slow-takeover", breaks: "every takeover of a shard in the database takes 8 s",
-			file: "shards/shardsql/claim.go",
+			file: "shards/shardsql/eviction.go",
 			old:  "pause := backoff{",
-			new: "if err := clock.Sleep(ctx, c.shard.Worker().Timers, max(0, 8*time.Second-c.age())); err != nil {\n\t\treturn err\n\t}\n" +
+			new: "if err := clock.Sleep(ctx, e.shard.Worker().Timers, max(0, 8*time.Second-e.age())); err != nil {\n\t\treturn err\n\t}\n" +
 				"\tpause := backoff{",
 			workload: "workers of a shard group write to PostgreSQL", fault: "moves, kills, pauses and partitions",
 			show: byRun("shard-faults --short", "every shard has a working owner"),
