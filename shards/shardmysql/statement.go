@@ -43,6 +43,7 @@ func (s *stmt) Close() error {
 }
 
 type driverRows interface {
+	driver.RowsColumnScanner
 	driver.RowsNextResultSet
 	driver.RowsColumnTypeDatabaseTypeName
 	driver.RowsColumnTypeNullable
@@ -69,6 +70,8 @@ func (c *conn) watchRows(inner driver.Rows, err error) (driver.Rows, error) {
 }
 
 func (r rows) Next(values []driver.Value) error { return r.tx.note(r.driverRows.Next(values)) }
+
+func (r rows) NextRow() error { return r.tx.note(r.driverRows.NextRow()) }
 
 func (r rows) NextResultSet() error { return r.tx.note(r.driverRows.NextResultSet()) }
 
