@@ -725,8 +725,7 @@ func (r *rig) stop() error {
 
 // pass advances fake time.
 func pass(d time.Duration) {
-	time.Sleep(d)
-	synctest.Wait()
+	synctest.Sleep(d)
 }
 
 func (r *rig) aborted() []string {

@@ -87,12 +87,10 @@ func TestGateCancelsCallsInFlightAtTheDeadline(t *testing.T) {
 
 		time.Sleep(testLease / 2)
 		require.Equal(t, fence.AckExtended, w.renew())
-		time.Sleep(testLease - 1)
-		synctest.Wait()
+		synctest.Sleep(testLease - 1)
 		require.NoError(t, ctx.Err(), "the renewal moved the deadline")
 		require.NoError(t, w.AllowIn(opening, 0))
-		time.Sleep(time.Nanosecond)
-		synctest.Wait()
+		synctest.Sleep(time.Nanosecond)
 		require.ErrorIs(t, context.Cause(ctx), fence.ErrLapsed)
 		require.ErrorIs(t, w.Allow(0), fence.ErrLapsed)
 		_, _, _, err = w.Bind(t.Context())
@@ -188,8 +186,7 @@ func TestGateClosesInTimeWhenTheAckCameLate(t *testing.T) {
 		ctx, _, release, err := w.Bind(t.Context())
 		require.NoError(t, err)
 		defer release()
-		time.Sleep(testLease / 20)
-		synctest.Wait()
+		synctest.Sleep(testLease / 20)
 		require.ErrorIs(t, context.Cause(ctx), fence.ErrLapsed)
 	})
 }
@@ -204,8 +201,7 @@ func TestGateNoticesAClockThatRunsAheadOfItsTimers(t *testing.T) {
 		defer release()
 		synctest.Wait() // the timer is armed for the whole lease
 		w.clock.Shift(testLease)
-		time.Sleep(testLease / 4)
-		synctest.Wait()
+		synctest.Sleep(testLease / 4)
 		require.ErrorIs(t, context.Cause(ctx), fence.ErrLapsed)
 	})
 }
@@ -231,8 +227,7 @@ func TestGateWaitersSeeTheOpeningAndTheEnd(t *testing.T) {
 		w.renew()
 		require.Equal(t, result{opening: 1}, <-results)
 
-		time.Sleep(testLease)
-		synctest.Wait()
+		synctest.Sleep(testLease)
 		ctx, cancel := context.WithCancel(t.Context())
 		wait(ctx)
 		cancel()

@@ -99,8 +99,7 @@ func (h *harness) finish() {
 
 // pass advances fake time.
 func (h *harness) pass(d time.Duration) {
-	time.Sleep(d)
-	synctest.Wait()
+	synctest.Sleep(d)
 }
 
 func (h *harness) gaveUp() []time.Duration {

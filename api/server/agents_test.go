@@ -258,8 +258,7 @@ func TestSlotExistsExactlyWhileItsChangefeedDoes(t *testing.T) {
 					kills[i]()
 					kills[i] = w.agent(fsm.NodeName(fmt.Sprint("n", i)), nil)
 				}
-				time.Sleep(time.Duration(random.IntN(1e9)))
-				synctest.Wait()
+				synctest.Sleep(time.Duration(random.IntN(1e9)))
 				feed := w.feed()
 				require.Subset(t, []string{feed.Source}, w.held(), "seed %d: a slot has no changefeed", seed)
 				if feed.Status == fsm.ChangefeedRunning {

@@ -219,8 +219,7 @@ func (b *boundsTrial) awaitThrottle() {
 		_, err := healthpb.NewHealthClient(b.cc).Check(b.Context(), &healthpb.HealthCheckRequest{})
 		require.NoError(b, err)
 	}
-	time.Sleep(50 * time.Millisecond)
-	synctest.Wait()
+	synctest.Sleep(50 * time.Millisecond)
 }
 
 func (b *boundsTrial) send(m protoreflect.MethodDescriptor, path fieldPath, count, size int, beyond bool) {

@@ -103,8 +103,7 @@ func TestAServerWithoutALeaderSaysWhetherWorkHasStopped(t *testing.T) {
 			require.NoError(t, err)
 			return resp.GetConcerns()[0]
 		}
-		time.Sleep(time.Second)
-		synctest.Wait()
+		synctest.Sleep(time.Second)
 		c.Server("s2").SetContact(false)
 		cutOff := first()
 		require.Contains(t, cutOff.GetSummary(), "Server s2 is cut off")

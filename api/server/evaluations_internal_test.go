@@ -59,8 +59,7 @@ func (s *slowEvaluations) ask(index, want uint64, timeout time.Duration) {
 
 func (s *slowEvaluations) expect(started, finished []uint64) {
 	s.callers.Wait()
-	time.Sleep(time.Minute)
-	synctest.Wait()
+	synctest.Sleep(time.Minute)
 	require.Equal(s.t, started, s.started)
 	require.Equal(s.t, finished, s.finished)
 	require.Empty(s.t, s.queues)

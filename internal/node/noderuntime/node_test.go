@@ -244,8 +244,7 @@ func (r *rig) shutDown() error {
 
 // pass advances fake time.
 func pass(d time.Duration) {
-	time.Sleep(d)
-	synctest.Wait()
+	synctest.Sleep(d)
 }
 
 func TestARunnerStartsOnceAndIsReportedAsStoppedOnlyAfterItReturns(t *testing.T) {

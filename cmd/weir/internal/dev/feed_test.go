@@ -45,11 +45,9 @@ func TestFeed(t *testing.T) {
 			require.True(t, bytes.HasPrefix([]byte(smallLog), raw))
 			return bytes.Count(raw, []byte("\n"))
 		}
-		time.Sleep(2500 * time.Millisecond)
-		synctest.Wait()
+		synctest.Sleep(2500 * time.Millisecond)
 		require.Equal(t, 2, lines())
-		time.Sleep(10 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(10 * time.Second)
 		require.Equal(t, 3, lines(), "held")
 		require.InDelta(t, 0.5, f.fraction(), 0.001)
 		require.Zero(t, f.lag(rowsAt(0x10), time.Now()), "everything that was fed is done")

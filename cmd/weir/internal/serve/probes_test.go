@@ -21,8 +21,7 @@ func TestProbesFollowTheProcess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &probes{}
 		expect := func(after time.Duration, live, ready bool, when string) {
-			time.Sleep(after)
-			synctest.Wait()
+			synctest.Sleep(after)
 			require.Equal(t, live, probe(p, "/healthz").Code == http.StatusOK, when)
 			require.Equal(t, ready, probe(p, "/readyz").Code == http.StatusOK, when)
 		}
