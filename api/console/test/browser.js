@@ -23,7 +23,7 @@ export function launch() {
  * @param {() => T | Promise<T>} check
  */
 export async function eventually(check) {
-  for (const deadline = Date.now() + TIMEOUT_MS; ; ) {
+  for (const deadline = Date.now() + TIMEOUT_MS; ;) {
     try {
       return await check();
     } catch (error) {

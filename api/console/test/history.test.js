@@ -77,7 +77,7 @@ class Servers extends DevCluster {
 function backdate(dir) {
   for (const name of readdirSync(dir)) {
     const data = readFileSync(join(dir, name));
-    for (let at = 0; at < data.length; ) {
+    for (let at = 0; at < data.length;) {
       const end = at + 37 + data.readUInt32BE(at + 8);
       data.writeBigInt64BE(data.readBigInt64BE(at + 13) - BigInt(DAY_MS), at + 13);
       data.writeUInt32BE(crc32(data.subarray(at + 8, end)), at + 4);

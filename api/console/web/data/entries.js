@@ -17,7 +17,7 @@ export async function listEntries(request, limit, floor = 0) {
   /** @type {api.LogEntry[]} */
   const entries = [];
   const filter = { ...request.filter, includeGroups: true };
-  for (let pageToken = ""; ; ) {
+  for (let pageToken = ""; ;) {
     const page = await call("Changes/ListEntries", { ...request, filter, read: STALE, pageSize: limit, pageToken });
     const wanted = page.entries.filter((entry) => Number(entry.index) >= floor);
     entries.push(...wanted);
