@@ -285,7 +285,6 @@ func TestAServerThatStopsClosesItsSessions(t *testing.T) {
 func TestRejectedPlanBacksOff(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
-		h.feed("a", 1)
 		h.join("n1")
 		var proposedAt []time.Duration
 		h.log.hook(hooks{answer: func(p fsm.Proposal) (fsm.Verdict, bool) {
@@ -295,6 +294,7 @@ func TestRejectedPlanBacksOff(t *testing.T) {
 			proposedAt = append(proposedAt, h.now())
 			return fsm.Verdict{Reason: fsm.LimitReached}, true
 		}})
+		h.feed("a", 1)
 		h.pass(40 * time.Second)
 		require.Len(t, proposedAt, 6, "at 0, 1, 3, 7, 15 and 31 seconds: %v", proposedAt)
 		require.Equal(t, uint64(12), h.leader.Counters().PlansRefused, "the table's dispatcher and the trigger")
@@ -303,8 +303,8 @@ func TestRejectedPlanBacksOff(t *testing.T) {
 		h.pass(time.Second)
 		v := h.log.Do(&fsm.AdmitOperator{Op: fsm.OpRemove, Dispatcher: p.Dispatcher})
 		require.Equal(t, fsm.Accepted, v.Reason)
-		h.feed("b", 1)
 		h.log.hook(hooks{})
+		h.feed("b", 1)
 		h.pass(500 * time.Millisecond)
 		require.Equal(t, fsm.Running, h.dispatcher(3).Phase)
 	})
