@@ -36,7 +36,7 @@ func consume(
 		events.FieldByName("Column").SetString("id")
 		arguments = append(arguments, events)
 	}
-	err, _ := function.Call(append(arguments, reflect.ValueOf(fn), reflect.ValueOf(option)))[0].Interface().(error)
+	err, _ := reflect.TypeAssert[error](function.Call(append(arguments, reflect.ValueOf(fn), reflect.ValueOf(option)))[0])
 	return err
 }
 
