@@ -141,7 +141,7 @@ func TestOwnAbortLeavesTheOtherShardsRunning(t *testing.T) {
 			}
 			return every((*shards.Shard).Progress)(ctx, s)
 		}))
-		<-aborted
+		require.ErrorContains(t, <-aborted, `shard "0"`)
 		time.Sleep(30 * time.Second)
 		require.Equal(t, "HANDLER_HUNG", progress(t, c, "0").GetStallReason())
 		require.Len(t, r.of("1"), 1)

@@ -2,6 +2,7 @@ package server_test
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -30,7 +31,7 @@ func uriFields() (found []uriField) {
 	search = func(message protoreflect.MessageDescriptor, parent uriField) {
 		for i := range message.Fields().Len() {
 			field := message.Fields().Get(i)
-			child := uriField{parent.method, append(parent.path[:len(parent.path):len(parent.path)], field)}
+			child := uriField{parent.method, append(slices.Clip(parent.path), field)}
 			switch {
 			case field.Message() != nil && !field.IsMap():
 				search(field.Message(), child)

@@ -65,15 +65,12 @@ func encodeSession(session string, p progress) string {
 }
 
 func decodeSession(column string) (session string, repeats uint64) {
-	at := strings.LastIndex(column, repeatsSeparator)
-	if at < 0 {
-		return column, 0
-	}
-	repeats, err := strconv.ParseUint(column[at+len(repeatsSeparator):], 10, 64)
+	session, count, _ := strings.CutLast(column, repeatsSeparator)
+	repeats, err := strconv.ParseUint(count, 10, 64)
 	if err != nil {
 		return column, 0
 	}
-	return column[:at], repeats
+	return session, repeats
 }
 
 // hasLost reports whether the rows that overlap the guard's range are from before its last claim or write.

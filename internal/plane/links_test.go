@@ -121,7 +121,7 @@ func (r *linkRig) startWorker() {
 	}()
 	r.t.Cleanup(func() {
 		r.Net.Heal()
-		<-ended
+		r.t.Log("the worker has returned", <-ended)
 	})
 	r.AwaitWithin(20*time.Second, "the shard runs", func() bool { return r.shard.Load() != nil })
 }

@@ -36,7 +36,7 @@ func TestAStalledDiskEndsNoSessionAndNoLease(t *testing.T) {
 		}()
 		defer func() {
 			leave()
-			<-left
+			t.Log("the session has returned", <-left)
 			time.Sleep(time.Until(time.Unix(0, stalledUntil.Load()))) // a server cannot stop in the middle of a write
 		}()
 		c.Await("the worker has a lease", w.writable)

@@ -3,6 +3,7 @@ package service
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 
 	"google.golang.org/grpc"
@@ -133,7 +134,7 @@ func (f *forwarder) invoke(ctx context.Context, to destination, method string, m
 	ctx, attempt := f.supervise(withTicket(ctx, to), to)
 	defer attempt.end()
 	// A call that waited for a dead owner would not notice the next one.
-	options = append(options[:len(options):len(options)], grpc.Peer(&reached), grpc.Trailer(&trailer), grpc.WaitForReady(false))
+	options = append(slices.Clip(options), grpc.Peer(&reached), grpc.Trailer(&trailer), grpc.WaitForReady(false))
 	err = conn.Invoke(ctx, method, message, reply, options...)
 	f.grpc.release(conn, reached.Addr == nil)
 	switch {

@@ -140,7 +140,7 @@ func (g *Gateway) Serve(l net.Listener, stop <-chan struct{}, drained func(done 
 		_ = server.Close()
 	}
 	<-done
-	<-served
+	<-served //nolint:errcheck // after Shutdown, it is http.ErrServerClosed
 	return nil
 }
 

@@ -43,11 +43,11 @@ var structureSyntax = regexp.MustCompile(`^("[a-z]+"|[a-z0-9_ (),-]+)(\[\])?$`)
 
 // Split is the inverse of [Describe]. The structure is empty for a built-in type, and for a type that wal2json has named.
 func Split(declared string) (name, structure string) {
-	at := strings.LastIndex(declared, separator)
-	if at < 0 || !structureSyntax.MatchString(declared[at+len(separator):]) {
+	name, structure, found := strings.CutLast(declared, separator)
+	if !found || !structureSyntax.MatchString(structure) {
 		return declared, ""
 	}
-	return declared[:at], declared[at+len(separator):]
+	return name, structure
 }
 
 // Stored returns what a type stores: its structure if it has one, and otherwise the type itself.

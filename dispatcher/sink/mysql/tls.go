@@ -46,10 +46,10 @@ func configureTLS(c *driver.Config, host string, options url.Values) error {
 		return nil
 	case "true":
 	case "verify-ca":
-		config.InsecureSkipVerify = true
+		config.InsecureSkipVerify = true //nolint:gosec // VerifyConnection checks the chain
 		config.VerifyConnection = func(state tls.ConnectionState) error { return verifyChain(state.PeerCertificates, config.RootCAs) }
 	case "skip-verify", "preferred":
-		config.InsecureSkipVerify = true
+		config.InsecureSkipVerify = true //nolint:gosec // the URI asks for it by name
 		c.AllowFallbackToPlaintext = mode == "preferred"
 	default:
 		return errors.New("tls must be true, false, verify-ca, skip-verify or preferred")
