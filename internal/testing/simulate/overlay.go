@@ -56,7 +56,7 @@ func simInit(digits string) {
 //go:nosplit
 func simNext() uint64 {
 	simState += 0xa0761d6478bd642f
-	hi, lo := math.Mul64(simState, simState^0xe7037ed1a0b428db)
+	hi, lo := bits.Mul64(simState, simState^0xe7037ed1a0b428db)
 	return hi ^ lo
 }
 
