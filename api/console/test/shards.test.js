@@ -163,7 +163,11 @@ describe("the shards in the console", { skip }, () => {
     await allWorking("tenants");
     await owner.stop();
     stoppedLater(cluster.startWorker("tenants", "second"));
-    await allWorking("tenants");
+    // The shard still counts as working until the servers learn of the kill.
+    await eventually(async () => {
+      const { shards } = await call(cluster.url, "Groups/ListShards", { group: "tenants" });
+      assert.equal(shards[0]?.node, "tenants/second");
+    });
     await visit("search?q=first");
     await region("Results").getByRole("link", { name: "Events of worker tenants/first" }).click();
     const failover = region("Timeline").getByRole("listitem").filter({ hasText: "failed over" });
