@@ -16,7 +16,7 @@ import (
 // syncFeed creates changefeed a, with one table of the given number of spans and a sync point every ten ts.
 func (h *harness) syncFeed(spans int) fsm.Changefeed {
 	h.t.Helper()
-	v := h.log.Do(&fsm.CreateChangefeed{
+	v := h.start(&fsm.CreateChangefeed{
 		Name: "a", Source: "file:x", Sink: "sink:a", SinkFenced: true, Tables: []fsm.TableSpec{splitTable(spans)}, SyncPointEvery: 10,
 	})
 	require.Equal(h.t, fsm.Accepted, v.Reason, v.Facts.Detail)

@@ -118,7 +118,7 @@ func TestANodeThatFailsItsCheckGetsNoWorkAndIsNamed(t *testing.T) {
 func TestABrokenSpareIsNamedBeforeItIsNeeded(t *testing.T) {
 	withChecker(t, func(h *harness, c *fakeChecker) {
 		h.joinAgent("n1", "")
-		h.log.Do(&fsm.CreateChangefeed{Name: "f", Source: "wal2json:x", Sink: "mysql://x", SinkFenced: true}) // only a trigger
+		h.start(&fsm.CreateChangefeed{Name: "f", Source: "wal2json:x", Sink: "mysql://x", SinkFenced: true}) // only a trigger
 		h.pass(time.Minute)
 		c.with(func() { c.broken["n2"] = true })
 		h.joinAgent("n2", "")
@@ -157,7 +157,7 @@ func TestAStartThatHangsOnABrokenNodeIsCanceled(t *testing.T) {
 func TestAnOldPassAllowsNoMove(t *testing.T) {
 	withChecker(t, func(h *harness, c *fakeChecker) {
 		h.join("n1")
-		h.log.Do(&fsm.CreateChangefeed{Name: "f", Source: "file:x", Sink: "sink:f", SinkFenced: true}) // only a trigger
+		h.start(&fsm.CreateChangefeed{Name: "f", Source: "file:x", Sink: "sink:f", SinkFenced: true}) // only a trigger
 		h.pass(time.Second)
 		h.join("n2")
 		h.pass(troubleAfter + 2*passTrusted)

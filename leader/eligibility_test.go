@@ -29,7 +29,7 @@ func (h *harness) joinContainer(name fsm.NodeName) *fakeNode {
 
 // splitFeed creates the changefeed f with a table that the scheduler spreads over all eligible nodes.
 func (h *harness) splitFeed(sink string) {
-	v := h.log.Do(&fsm.CreateChangefeed{Name: "f", Source: "wal2json:x", Sink: sink, SinkFenced: true, Tables: []fsm.TableSpec{splitTable(8)}})
+	v := h.start(&fsm.CreateChangefeed{Name: "f", Source: "wal2json:x", Sink: sink, SinkFenced: true, Tables: []fsm.TableSpec{splitTable(8)}})
 	require.Equal(h.t, fsm.Accepted, v.Reason)
 }
 

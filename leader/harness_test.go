@@ -108,10 +108,18 @@ func (h *harness) gaveUp() []time.Duration {
 	return h.stepDowns
 }
 
+// start applies a command that starts a changefeed. The scheduler then plans at once, so it has to see all of the test's earlier
+// steps, such as a session that is being opened, and none of its later ones.
+func (h *harness) start(command fsm.Command) fsm.Verdict {
+	synctest.Wait()
+	defer synctest.Wait()
+	return h.log.Do(command)
+}
+
 // feed creates a changefeed with one table of the given number of spans.
 func (h *harness) feed(name string, spans int) {
 	h.t.Helper()
-	v := h.log.Do(&fsm.CreateChangefeed{
+	v := h.start(&fsm.CreateChangefeed{
 		Name: name, Source: "file:x", Sink: "sink:" + name, SinkFenced: true, Tables: []fsm.TableSpec{splitTable(spans)},
 	})
 	require.Equal(h.t, fsm.Accepted, v.Reason, v.Facts.Detail)

@@ -19,7 +19,7 @@ func TestAChangefeedStartsBeforeTheSchedulersNextPeriod(t *testing.T) {
 		require.True(t, h.log.Do(&fsm.PauseChangefeed{Name: "a"}).OK())
 		h.pass(5 * planEvery)
 		require.Zero(t, n.holds())
-		require.True(t, h.log.Do(&fsm.ResumeChangefeed{Name: "a"}).OK())
+		require.True(t, h.start(&fsm.ResumeChangefeed{Name: "a"}).OK())
 		h.pass(planEvery / 4)
 		require.Equal(t, 3, n.holds(), "after a resume")
 	})
