@@ -25,7 +25,7 @@ func (u *undelivered) Error() string { return u.cause.Error() }
 // outgoingRequest is a request on its way to the owner of its key.
 type outgoingRequest struct {
 	key string
-	// usesTLS says whether the caller has used TLS, or has asked a [Client] for it.
+	// usesTLS is set unless the caller is known to have chosen plaintext.
 	usesTLS bool
 	// size returns the memory that it takes while it is held.
 	size func() int

@@ -21,7 +21,6 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/service"
 )
 
@@ -282,12 +281,10 @@ func TestAClientLearnsThatOuterMiddlewareHasRejectedIt(t *testing.T) {
 				return nil, status.Error(codes.Unauthenticated, "the token has expired")
 			})
 			w.start("a")
-			client, err := service.NewClient(w.Config(shards.Config{Group: "g"}), w.options)
-			require.NoError(t, err)
-			defer client.Close()
+			client := w.client()
 			if w.grpc {
 				call := client.UnaryClientInterceptor(keyOfCall)
-				err = call(t.Context(), healthpb.Health_Check_FullMethodName, &healthpb.HealthCheckRequest{}, &healthpb.HealthCheckResponse{}, nil, nil)
+				err := call(t.Context(), healthpb.Health_Check_FullMethodName, &healthpb.HealthCheckRequest{}, &healthpb.HealthCheckResponse{}, nil, nil)
 				require.Equal(t, codes.Unauthenticated, status.Code(err))
 				return
 			}

@@ -29,7 +29,8 @@ type Options struct {
 	// PeerTLS is the client's side of TLS between workers. Without it, requests are sent in plaintext, and one that has
 	// arrived over TLS is not forwarded.
 	PeerTLS *tls.Config
-	// PlaintextPeers allows such a request to be sent in plaintext, as inside a service mesh that encrypts it.
+	// PlaintextPeers allows such a request to be sent in plaintext, as inside a service mesh that encrypts it. A [Client] needs one of
+	// the two for gRPC.
 	PlaintextPeers bool
 	// DialPeer opens connections to workers, instead of TCP.
 	DialPeer func(ctx context.Context, address string) (net.Conn, error)

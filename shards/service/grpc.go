@@ -75,6 +75,8 @@ func (s *Service[T]) UnaryServerInterceptor(keyOf KeyOfCall) grpc.UnaryServerInt
 
 // UnaryClientInterceptor sends each call that has a key to its owner, instead of over the intercepted connection. It has to be the last
 // interceptor. Its own errors have the codes of [Service.UnaryServerInterceptor], and match [ErrNotExecuted] or [ErrOutcomeUnknown].
+//
+// gRPC does not tell an interceptor whether its connection uses TLS, so the client needs Options.PeerTLS or Options.PlaintextPeers.
 func (c *Client) UnaryClientInterceptor(keyOf KeyOfCall) grpc.UnaryClientInterceptor {
 	return func(ctx context.Context, method string, message, reply any, cc *grpc.ClientConn, next grpc.UnaryInvoker, o ...grpc.CallOption) error {
 		key, keyed := keyOf(ctx, method, message)
@@ -82,7 +84,7 @@ func (c *Client) UnaryClientInterceptor(keyOf KeyOfCall) grpc.UnaryClientInterce
 			return next(ctx, method, message, reply, cc, o...)
 		}
 		invoke := func(to destination) error { return c.forwarder.invoke(ctx, to, method, message, reply, o...) }
-		return withCode(c.forwarder.deliver(ctx, outgoingRequest{key: key, size: sizeOf(message), remote: invoke}))
+		return withCode(c.forwarder.deliver(ctx, outgoingRequest{key: key, usesTLS: true, size: sizeOf(message), remote: invoke}))
 	}
 }
 

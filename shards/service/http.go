@@ -80,7 +80,7 @@ func (c *Client) Transport(key func(*http.Request) string) http.RoundTripper {
 			return nil
 		}
 		k := key(withBody(r.Context(), r, body.forKey()))
-		err = c.forwarder.deliver(r.Context(), outgoingRequest{key: k, usesTLS: r.URL.Scheme == "https", size: body.size, remote: send})
+		err = c.forwarder.deliver(r.Context(), outgoingRequest{key: k, usesTLS: asksForTLS(r.URL), size: body.size, remote: send})
 		if err != nil {
 			closeBody()
 		}

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/url"
+	"slices"
 
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/peer"
@@ -37,7 +39,7 @@ func forwardedWith(usedTLS bool) origin {
 	return forwardedPlaintext
 }
 
-var errNoPeerTLS = errors.New("PEER_TLS_REQUIRED: the request uses TLS, and would reach its owner in plaintext; " +
+var errNoPeerTLS = errors.New("PEER_TLS_REQUIRED: the request would reach its owner in plaintext, although its caller may rely on TLS; " +
 	"set PeerTLS in service.Options, or PlaintextPeers if the network between the workers is protected")
 
 // checkTLS returns an error if sending a request to its owner would remove its TLS.
@@ -90,11 +92,11 @@ type forwardedConn struct{ net.Conn }
 
 func (forwardedConn) RemoteAddr() net.Addr { return noAddress() }
 
+func asksForTLS(target *url.URL) bool { return !slices.Contains([]string{"", "http", "ws"}, target.Scheme) }
+
+// callUsesTLS counts all credentials but those that are known not to encrypt. Others, such as ALTS or a library's wrapper of TLS, have
+// types of their own.
 func callUsesTLS(ctx context.Context) bool {
 	caller, found := peer.FromContext(ctx)
-	if !found {
-		return false
-	}
-	_, secure := caller.AuthInfo.(credentials.TLSInfo)
-	return secure
+	return found && caller.AuthInfo != nil && !slices.Contains([]string{"insecure", "local"}, caller.AuthInfo.AuthType())
 }

@@ -166,9 +166,27 @@ func TestARequestOverTLSIsForwardedInPlaintextOnlyByChoice(t *testing.T) {
 	})
 }
 
-func TestADirectClientDoesNotSendHTTPSInPlaintext(t *testing.T) {
-	inWorldOf(t, "http", 1, func(t *testing.T, w *world) {
-		require.Contains(t, askByHTTP(w, w.start("a"), tlsAs(t, "caller"), w.client()), "PEER_TLS_REQUIRED")
+func TestADirectClientDropsTLSOnlyByChoice(t *testing.T) {
+	for kind, ask := range map[string]asker{"http": askByHTTP, "grpc": askByCall} {
+		inWorldOf(t, kind, 1, func(t *testing.T, w *world) {
+			owner, caller := w.start("a"), tlsAs(t, "caller")
+			require.Contains(t, ask(w, owner, caller, w.clientWith(w.options)), "REQUEST_NOT_EXECUTED: PEER_TLS_REQUIRED", kind)
+			w.options.PlaintextPeers = true
+			require.Equal(t, "bufconn, plaintext", ask(w, owner, caller, w.clientWith(w.options)), kind)
+		})
+	}
+}
+
+// wrappedTLS is how libraries such as SPIFFE's describe a connection.
+type wrappedTLS struct{ credentials.TLSInfo }
+
+func TestACallWithOtherCredentialsIsNotForwardedInPlaintext(t *testing.T) {
+	inWorldOf(t, "grpc", 1, func(t *testing.T, w *world) {
+		w.outer = append(w.outer, func(ctx context.Context, request any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
+			return next(peer.NewContext(ctx, &peer.Peer{Addr: &net.TCPAddr{}, AuthInfo: wrappedTLS{}}), request)
+		})
+		_, forwarder := w.pair()
+		require.Contains(t, askByCall(w, forwarder, nil, nil), "PEER_TLS_REQUIRED")
 	})
 }
 
@@ -191,8 +209,15 @@ func TestAHijackedConnectionHidesTheForwarderToo(t *testing.T) {
 	})
 }
 
+// client chooses plaintext where a gRPC client has to.
 func (w *world) client() *service.Client {
-	client, err := service.NewClient(w.Config(shards.Config{Group: "g", Process: new(shards.Process)}), w.options)
+	options := w.options
+	options.PlaintextPeers = w.grpc
+	return w.clientWith(options)
+}
+
+func (w *world) clientWith(options service.Options) *service.Client {
+	client, err := service.NewClient(w.Config(shards.Config{Group: "g", Process: new(shards.Process)}), options)
 	require.NoError(w.t, err)
 	w.t.Cleanup(client.Close)
 	return client

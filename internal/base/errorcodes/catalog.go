@@ -625,8 +625,8 @@ var catalog = []section{
 		},
 		{"EVICT_REQUIRED", "A service [writes behind](shards/services.md#write-behind), but could not save its keys in a move.", "Set `Keyed.Evict`."},
 		{
-			"PEER_TLS_REQUIRED", "A request uses TLS, and would reach its owner in plaintext.",
-			"Set `PeerTLS` in the [service's options](shards/services.md#when-a-request-fails).",
+			"PEER_TLS_REQUIRED", "A request that uses TLS, or a direct gRPC call, would reach its owner in plaintext.",
+			"Set `PeerTLS` or `PlaintextPeers` in the [service's options](shards/services.md#when-a-request-fails).",
 		},
 		{"NO_LEASE", "The worker is in [failsafe mode](shards/failsafe.md), so `Check` fails.", "Postpone side effects that no token fences."},
 		{"HANDLER_HUNG", "A handler did not return within the stop grace.", "Make it honor its context, or raise `StopGrace`."},
