@@ -28,6 +28,9 @@ func (l *Leader) Contact(view *fsm.View, n *fsm.Node) (liveness.Contact, bool) {
 	c.Requests = r.outliers.verdict(n.Incarnation)
 	if p := r.peer(n.Incarnation); p != nil {
 		c.HasTraffic = p.traffic.Load() != nil
+		p.mu.Lock()
+		c.LostState = p.lostState
+		p.mu.Unlock()
 		if watchers := p.watchers.Load(); watchers != nil {
 			c.Watchers = *watchers
 		}

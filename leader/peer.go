@@ -43,6 +43,7 @@ type peer struct {
 	setEqual     bool
 	mismatch     hashMismatch
 	progress     map[fsm.DispatcherID]progressSample
+	lostState    session.Progress              // see liveness.Contact
 	stalled      map[fsm.DispatcherID]struct{} // see noteStall
 	rates        rates
 	runningSets  []session.RunningSet // sorted by changefeed
@@ -208,8 +209,12 @@ func (c *peer) heardWithin(now clock.Reading, lease time.Duration) bool {
 func (c *peer) recordProgress(view *fsm.View, updates []session.Progress, at clock.Reading) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.lostState = session.Progress{}
 	for i := range updates {
 		p := &updates[i]
+		if p.Dispatcher == 0 {
+			c.lostState = *p
+		}
 		if view.IsCurrent(c.inc, session.Pair{Dispatcher: p.Dispatcher, Epoch: p.Epoch}) {
 			if !c.reportsOnlyLag(p) {
 				c.rates.record(p, at)

@@ -41,7 +41,8 @@ type Heartbeat struct {
 	Dispatchers uint32
 	// HighestGeneration is the highest token generation the node has seen anywhere.
 	HighestGeneration fsm.Generation
-	// Progress has a bounded number of entries, for dispatchers whose progress has changed since it was last sent.
+	// Progress has a bounded number of entries, for dispatchers whose progress has changed since it was last sent. An entry
+	// without a dispatcher says that a worker has lost the unsaved state of as many shards as it has Rows.
 	Progress []Progress
 	// Crews holds one summary of the running set per changefeed, from which the leader computes watermarks. The field has the
 	// name that it has in the protobuf message.

@@ -86,7 +86,7 @@ func (v *views) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		count = p.count
 		return nil
 	})
-	if err != nil { // the function above cannot fail, so it has not been called
+	if err != nil { // the function above cannot fail. If it has run, but its page could not be saved in time, Weir corrects the header.
 		w.Header().Set(service.OutcomeHeader, "not-executed")
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		return

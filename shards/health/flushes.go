@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -58,34 +59,66 @@ func (e *Evaluator) savingShards() (Finding, bool) {
 	}, saving.count > 0
 }
 
-// failedFlush reports the shards whose ownership has ended while they were saving state. Their successors work, so nothing else would show that. In a
-// shutdown several usually fail together, and the numbers in the latest one's message must not pass for the whole loss.
-func (e *Evaluator) failedFlush() (Finding, bool) {
-	var failed []fsm.PlacementRecord // the latest first
+// losses describes the shards whose ownership has ended before their state was saved.
+type losses struct {
+	count   uint64
+	sinceMS uint64
+	latest  string
+}
+
+// recordedLosses reads the final reports, which outlast their worker.
+func (e *Evaluator) recordedLosses() (l losses) {
 	read := 0
-	for r := range e.View.RecentPlacementsOf(e.group.ID) {
+	for r := range e.View.RecentPlacementsOf(e.group.ID) { // the latest first
 		read++
 		if read > flushRecords || e.meta.TimeMS-r.EndedMS >= longPatienceMS {
 			break
 		}
 		if r.Reason == ReasonFlushFailed {
-			failed = append(failed, r)
+			l.count, l.sinceMS = l.count+1, r.EndedMS
+			l.latest = cmp.Or(l.latest, fmt.Sprintf("worker %s: %s", r.Node, fsm.DisplayText(r.Detail)))
 		}
 	}
-	if len(failed) == 0 {
+	return l
+}
+
+// announcedLosses reads the heartbeats, which also have the losses of a worker that has expired since.
+func (e *Evaluator) announcedLosses() (l losses) {
+	var youngest, oldest int64
+	for _, w := range e.workers {
+		lost := &w.LostState
+		if lost.StallReason != ReasonFlushFailed {
+			continue
+		}
+		if l.count == 0 || lost.StateAgeMS < youngest {
+			youngest, l.latest = lost.StateAgeMS, fmt.Sprintf("worker %s: %s", w.Name, fsm.DisplayText(lost.StallDetail))
+		}
+		l.count, oldest = l.count+lost.Rows, max(oldest, lost.StateAgeMS)
+	}
+	l.sinceMS = e.before(time.Duration(oldest) * time.Millisecond)
+	return l
+}
+
+// failedFlush reports lost state. The shards' successors work, so nothing else would show it. Several shards usually fail together, and
+// the numbers in the latest one's message must not pass for the whole loss. The two sources overlap, so the larger one counts.
+func (e *Evaluator) failedFlush() (Finding, bool) {
+	l := e.recordedLosses()
+	if announced := e.announcedLosses(); announced.count > l.count {
+		l = announced
+	}
+	if l.count == 0 {
 		return Finding{}, false
 	}
-	why := fmt.Sprintf("worker %s: %s", failed[0].Node, fsm.DisplayText(failed[0].Detail))
 	f := Finding{
-		Reason: ReasonFlushFailed, NeedsAction: true, SinceMS: failed[len(failed)-1].EndedMS,
+		Reason: ReasonFlushFailed, NeedsAction: true, SinceMS: l.sinceMS,
 		Summary: fmt.Sprintf("Group %s has lost state that a shard held only in memory.", e.group.Name),
-		Detail:  "state was lost on " + why, Cause: "On " + why + ".", Command: "weir group get " + e.group.Name,
+		Detail:  "state was lost on " + l.latest, Cause: "On " + l.latest + ".", Command: "weir group get " + e.group.Name,
 		NextStep: "Check the data of the shards that the workers' logs name. This report ends ten minutes after the last loss.",
 	}
-	if len(failed) > 1 {
-		f.Summary = fmt.Sprintf("Group %s has lost state that its shards held only in memory, in at least %d stops.", e.group.Name, len(failed))
-		f.Detail = fmt.Sprintf("state was lost in at least %d stops; the latest was on %s", len(failed), why)
-		f.Cause = "The latest was on " + why + "."
+	if l.count > 1 {
+		f.Summary = fmt.Sprintf("Group %s has lost state that its shards held only in memory, in at least %d stops.", e.group.Name, l.count)
+		f.Detail = fmt.Sprintf("state was lost in at least %d stops; the latest was on %s", l.count, l.latest)
+		f.Cause = "The latest was on " + l.latest + "."
 	}
 	return f, true
 }

@@ -79,7 +79,7 @@ func (d *dispatch) admit(ctx context.Context, key string, t ticket) *request {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	for candidate := range d.ownerships.Find(key) {
-		if !t.names(candidate.shard) {
+		if !t.names(candidate.shard) || t.nesting == outermost && candidate.isBacklogged() {
 			continue
 		}
 		if r := candidate.admit(ctx, key, t.nesting); r != nil {

@@ -3,6 +3,7 @@ package service
 import (
 	"cmp"
 	"context"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -107,9 +108,9 @@ func (t *keyTable[V]) save(ctx context.Context, e *keyEntry[V], f saver[V]) erro
 	defer cancel()
 	err := recovering(func() error { return f(ctx, t.ownership.shard, e.key, e.state) })
 	if err == nil {
-		e.unsaved.Store(false)
+		e.markSaved()
 	}
-	if t.ownership.stopping.Err() == nil { // a stop has its own report
+	if t.ownership.stopping.Err() == nil && !t.ownership.short.Load() { // those have their own reports
 		t.report(err)
 	}
 	return err
@@ -156,17 +157,78 @@ func (t *keyTable[V]) awaitingEviction() []*keyEntry[V] {
 
 func (t *keyTable[V]) evictFree(ctx context.Context) (int, error) {
 	var tried atomic.Int64
-	var group errgroup.Group
-	group.SetLimit(evictAtOnce)
+	var evictions []eviction
 	for _, e := range t.awaitingEviction() {
-		group.Go(func() error {
-			if err := ctx.Err(); err != nil || !e.turns.TryAcquire(exclusive) {
-				return err
+		evictions = append(evictions, func(ctx context.Context) error {
+			if !e.turns.TryAcquire(exclusive) {
+				return nil
 			}
 			tried.Add(1)
 			return t.evict(ctx, e)
 		})
 	}
-	err := group.Wait()
+	_, err := evictAll(ctx, evictions)
 	return int(tried.Load()), err
+}
+
+func (t *keyTable[V]) countAcknowledged() (keys int) {
+	for _, e := range t.awaitingEviction() {
+		if e.acknowledged.Load() {
+			keys++
+		}
+	}
+	return keys
+}
+
+func (t *keyTable[V]) unsavedKeys() (evictions []eviction) {
+	for _, e := range t.awaitingEviction() {
+		if e.unsaved.Load() {
+			evictions = append(evictions, t.evictionOf(e))
+		}
+	}
+	return evictions
+}
+
+// eviction is one attempt to evict one key.
+type eviction func(context.Context) error
+
+// evictionOf waits for the key's turn, so one eviction saves the changes of all calls that were ahead of it. It does nothing once
+// the lease has been renewed.
+func (t *keyTable[V]) evictionOf(e *keyEntry[V]) eviction {
+	return func(ctx context.Context) error {
+		if !t.ownership.mustSaveAtOnce() {
+			return nil
+		}
+		if err := t.acquire(ctx, e.turns, exclusive); err != nil {
+			return err
+		}
+		if !e.unsaved.Load() {
+			e.turns.Release(exclusive)
+			return nil
+		}
+		return t.evict(ctx, e)
+	}
+}
+
+// evictAll returns the evictions that have failed, and the first error.
+func evictAll(ctx context.Context, evictions []eviction) (failed []eviction, first error) {
+	var mu sync.Mutex
+	var group errgroup.Group
+	group.SetLimit(evictAtOnce)
+	for _, evict := range evictions {
+		group.Go(func() error {
+			err := ctx.Err()
+			if err == nil {
+				err = evict(ctx)
+			}
+			if err != nil {
+				mu.Lock()
+				defer mu.Unlock()
+				failed = append(failed, evict)
+			}
+			return err
+		})
+	}
+	first = group.Wait()
+	return failed, first
 }

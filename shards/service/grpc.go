@@ -3,6 +3,7 @@ package service
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -52,6 +53,9 @@ func (s *Service[T]) UnaryServerInterceptor(keyOf KeyOfCall) grpc.UnaryServerInt
 				confirm(served)
 			}
 			reply, err = next(r, message)
+			if r.inDoubt.Load() {
+				reply, err = nil, withCode(fmt.Errorf("%w: %w", ErrOutcomeUnknown, errNotSaved))
+			}
 			return failureOf(err)
 		}
 		if routed {

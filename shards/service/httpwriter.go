@@ -32,7 +32,12 @@ func executeHTTP(r *request, next http.Handler, w http.ResponseWriter, received 
 	}
 	// A handler that returns because its context has ended must not seem to have succeeded.
 	switch {
-	case out.hijacked || !r.interrupted():
+	case out.hijacked:
+	case r.inDoubt.Load() && out.status == 0:
+		writeFailure(w, fmt.Errorf("%w: %w", ErrOutcomeUnknown, errNotSaved))
+	case r.inDoubt.Load() && out.status < http.StatusBadRequest:
+		panic(http.ErrAbortHandler)
+	case !r.interrupted():
 	case out.stream != nil:
 		if interruptWrites(w) != nil {
 			panic(http.ErrAbortHandler)
@@ -112,6 +117,9 @@ func (w *responseWriter) beginStream(endless bool) {
 func (w *responseWriter) WriteHeader(status int) {
 	if w.status < http.StatusOK {
 		w.status = status
+	}
+	if w.request.inDoubt.Load() {
+		w.Header().Set(OutcomeHeader, "unknown")
 	}
 	w.ResponseWriter.WriteHeader(status)
 }

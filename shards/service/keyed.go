@@ -33,8 +33,9 @@ type Keyed[V any] struct {
 	// Load returns a key's state, usually a pointer. If requests write with package shardsql, Load must read with it, so that no previous
 	// owner can commit after the read. Their transactions are refused otherwise.
 	Load func(ctx context.Context, s *shards.Shard, key string) (V, error)
-	// Evict, if set, is called before a state is dropped for MaxIdle or MaxKeys, and in a planned stop. A call that fails, or exceeds
-	// Options.MaxHold, is repeated, so it has to be idempotent. A stop waits until it has succeeded for every key.
+	// Evict, if set, is called before a state is dropped for MaxIdle or MaxKeys, in a planned stop, and while the worker's lease is not
+	// being renewed. A call that fails, or exceeds Options.MaxHold, is repeated, so it has to be idempotent. A stop waits until it has
+	// succeeded for every key.
 	Evict func(ctx context.Context, s *shards.Shard, key string, state V) error
 	// Concurrent lets the calls of Do for one key run at the same time, so the state needs a lock of its own. By default they take turns, in
 	// the order of their arrival.
@@ -51,8 +52,11 @@ const exclusive = math.MaxInt32
 // Do calls f with the key's state, as [Owned.Do] would. It waits for its turn for at most Options.MaxHold, so that calls in a circle
 // fail instead of hanging; the error then matches [ErrNotExecuted]. The state is loaded again, without Evict, after a panic and after an
 // error that matches [ErrReload] or shardsql.ErrCommitUnknown.
+//
+// While the worker's lease is not being renewed, Do calls Evict after f. If that keeps failing, the error matches [ErrOutcomeUnknown].
 func (k *Keyed[V]) Do(ctx context.Context, key string, f func(ctx context.Context, state V) error) error {
-	return k.use(ctx, key, func(ctx context.Context, table *keyTable[V], e *keyEntry[V]) error {
+	var mustSave *keyEntry[V]
+	err := k.use(ctx, key, func(ctx context.Context, table *keyTable[V], e *keyEntry[V]) error {
 		if _, unsafe := table.ownership.dispatch.writesBehind.Load(k); unsafe {
 			return fmt.Errorf("%w: %w", ErrNotExecuted, errNoEvict)
 		}
@@ -60,8 +64,18 @@ func (k *Keyed[V]) Do(ctx context.Context, key string, f func(ctx context.Contex
 			ctx = context.WithValue(ctx, worker.RefusalKey{}, e.refusal)
 		}
 		e.unsaved.Store(true)
-		return f(ctx, e.state)
+		err := f(ctx, e.state)
+		if k.Evict != nil && table.ownership.mustSaveAtOnce() {
+			mustSave = e
+		} else {
+			e.acknowledged.Store(true)
+		}
+		return err
 	})
+	if mustSave == nil {
+		return err
+	}
+	return cmp.Or(k.tableOf(requestOf(ctx).ownership).acknowledge(ctx, mustSave), err)
 }
 
 // Unsaved lists the keys of the context's shard that have had a call of [Keyed.Do] since they were loaded or last saved with

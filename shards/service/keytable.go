@@ -33,6 +33,7 @@ type keyEntry[V any] struct {
 	entrance, turns *semaphore.Weighted
 	loaded          atomic.Bool
 	unsaved         atomic.Bool // see Keyed.Unsaved
+	acknowledged    atomic.Bool // a call of Keyed.Do has returned whose change is not saved
 
 	// These change only in an exclusive turn. current ends when the state is obsolete.
 	state   V
@@ -46,9 +47,14 @@ type keyEntry[V any] struct {
 	element *list.Element
 }
 
+func (e *keyEntry[V]) markSaved() {
+	e.unsaved.Store(false)
+	e.acknowledged.Store(false)
+}
+
 func (e *keyEntry[V]) drop() {
 	e.loaded.Store(false)
-	e.unsaved.Store(false)
+	e.markSaved()
 	e.outdate()
 }
 

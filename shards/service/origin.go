@@ -92,7 +92,9 @@ type forwardedConn struct{ net.Conn }
 
 func (forwardedConn) RemoteAddr() net.Addr { return noAddress() }
 
-func asksForTLS(target *url.URL) bool { return !slices.Contains([]string{"", "http", "ws"}, target.Scheme) }
+func asksForTLS(target *url.URL) bool {
+	return !slices.Contains([]string{"", "http", "ws"}, target.Scheme)
+}
 
 // callUsesTLS counts all credentials but those that are known not to encrypt. Others, such as ALTS or a library's wrapper of TLS, have
 // types of their own.

@@ -29,6 +29,11 @@ type ownership struct {
 
 	evicts    atomic.Bool // some Keyed has an Evict function
 	saveError atomic.Pointer[error]
+	// short is set while only the lease's reserve is left. backlogs counts the calls of saveBacklog; see lease.go.
+	short    atomic.Bool
+	backlogs atomic.Int32
+	// used is set by the first request or background work, before which there is nothing to save.
+	used atomic.Bool
 
 	requests inFlight
 	results  results
@@ -59,6 +64,9 @@ func (o *ownership) admit(ctx context.Context, key string, n nesting) *request {
 	}
 	if n != outermost {
 		o.dispatch.nests.Store(true)
+	}
+	if !o.used.Load() { // a plain read keeps the requests of a busy shard from contending
+		o.used.Store(true)
 	}
 	r := o.newRequest(ctx, key, n)
 	r.late, r.shard = late, limit
@@ -97,6 +105,7 @@ func (o *ownership) background(f func(context.Context) error) {
 	if !o.requests.begin(outermost, false) {
 		return
 	}
+	o.used.Store(true)
 	r := o.newRequest(o.stopping, "", outermost)
 	r.counted.Store(true)
 	o.requests.lasting.Add(1)

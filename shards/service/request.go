@@ -26,6 +26,8 @@ type request struct {
 	cut atomic.Bool
 	// recorded means that its result has been counted.
 	recorded atomic.Bool
+	// inDoubt means that it has made a change that may be lost, so its outcome is unknown whatever its handler responds.
+	inDoubt atomic.Bool
 }
 
 func (o *ownership) newRequest(parent context.Context, key string, n nesting) *request {

@@ -14,7 +14,7 @@ import (
 // the store is down, so any deadline for saving would let Weir's own decision lose those changes.
 //
 // A stopping shard therefore repeats what has failed for as long as the worker owns it, and reports a stall meanwhile. Its successor
-// waits. Only the end of the ownership or of the process, or a call of [Owned.Fail], leaves state unsaved.
+// waits. Only the end of the ownership or of the process, or a call of [Owned.Fail], leaves state unsaved. lease.go saves before a lease ends.
 
 const (
 	// settlePoll is how often a stopping shard looks whether its requests have finished.
@@ -28,16 +28,18 @@ const (
 // evictor holds the state of a shard's keys. Its methods ignore the keys that have no Evict function.
 type evictor interface {
 	countKeys() int
+	// countAcknowledged counts the keys with an unsaved change on which a caller may rely.
+	countAcknowledged() int
+	unsavedKeys() []eviction
 	// hasFreeKey reports whether there is a key that no call is using.
 	hasFreeKey() bool
 	// evictFree evicts the keys that no call is using, and returns how many it has tried.
 	evictFree(ctx context.Context) (tried int, err error)
 }
 
-// saveAndClose returns when the shard has no request, accepts no more, and has saved its state. save is Config.Save, or nil. The error
-// means that the ownership has ended first.
-func (o *ownership) saveAndClose(save func(context.Context) error) error {
-	planned := o.isIntact()
+// saveAndClose returns when the shard has no request, accepts no more, and has saved its state. save is Config.Save, or nil. planned
+// says whether the state was intact when the stop began. The error means that the ownership has ended first, and state is lost.
+func (o *ownership) saveAndClose(planned bool, save func(context.Context) error) error {
 	o.drain()
 	o.dispatch.close(o)
 	saved := save == nil
@@ -49,11 +51,15 @@ func (o *ownership) saveAndClose(save func(context.Context) error) error {
 		})
 		o.evictKeys() // those that save has used
 	}
-	discarded := !planned || o.failed.Load()
-	if discarded || saved && o.countKeys() == 0 {
+	keys := 0
+	for table := range o.evictors {
+		keys += table.countAcknowledged()
+	}
+	stateLost := !saved && (planned || o.used.Load())
+	if o.failed.Load() || !stateLost && keys == 0 {
 		return nil
 	}
-	return errors.New("its ownership has ended first" + o.describeUnsaved())
+	return errors.New("its ownership has ended first" + o.describeUnsaved(keys))
 }
 
 // evictAfterRequests waits for the requests from before the stop, which would load their keys again, and then evicts the keys. One
@@ -90,8 +96,7 @@ func (o *ownership) persist(attempt func(context.Context) (done bool, err error)
 		return
 	}
 	o.state().Saving(func() {
-		ctx := o.newRequest(context.WithoutCancel(o.stopping), "", urgent)
-		ctx.flushing, ctx.shard = true, o.state().Lasting()
+		ctx := o.savingContext(o.state().Lasting())
 		defer ctx.finish()
 		defer o.reportSaving()()
 		for delay := firstRetry; o.isIntact(); {
@@ -100,14 +105,25 @@ func (o *ownership) persist(attempt func(context.Context) (done bool, err error)
 				return
 			}
 			if err != nil {
-				if !errors.Is(err, context.Canceled) { // that would only hide the store's last error
-					o.saveError.Store(&err)
-				}
+				o.noteSaveError(err)
 				_ = clock.Sleep(ctx, clock.SystemTimers{}, delay) // it ends early only with the ownership
 				delay = min(2*delay, lastRetry)
 			}
 		}
 	})
+}
+
+// savingContext returns the context for the application's functions that save state. It ends with limit, and the caller must finish it.
+func (o *ownership) savingContext(limit context.Context) *request {
+	ctx := o.newRequest(context.WithoutCancel(o.stopping), "", urgent)
+	ctx.flushing, ctx.shard = true, limit
+	return ctx
+}
+
+func (o *ownership) noteSaveError(err error) {
+	if !errors.Is(err, context.Canceled) { // that would only hide the store's last error
+		o.saveError.Store(&err)
+	}
 }
 
 // reportSaving tells the leader and the log that the stop waits, until end is called.
@@ -120,7 +136,7 @@ func (o *ownership) reportSaving() (end func()) {
 		defer close(done)
 		defer shard.ClearStall(done)
 		for n := 0; clock.Sleep(ctx, clock.SystemTimers{}, reportSavingEvery) == nil; n++ {
-			detail := "the shard stops once it has saved its state" + o.describeUnsaved()
+			detail := "the shard stops once it has saved its state" + o.describeUnsaved(o.countKeys())
 			shard.SetStall(done, "SHARD_SAVING", detail, since)
 			if n%logSavingEvery == 0 {
 				shard.Log().Warn("a stop waits for the store; killing the process would lose state", "shard", o.shard.Name(), "detail", detail)
@@ -134,8 +150,8 @@ func (o *ownership) reportSaving() (end func()) {
 }
 
 // describeUnsaved continues a sentence about the stop.
-func (o *ownership) describeUnsaved() (text string) {
-	if keys := o.countKeys(); keys > 0 {
+func (o *ownership) describeUnsaved(keys int) (text string) {
+	if keys > 0 {
 		text = fmt.Sprintf(" (keys left: %d)", keys)
 	}
 	if err := o.saveError.Load(); err != nil {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/internal/worker"
 )
@@ -34,8 +35,8 @@ type Config[T any] struct {
 	// after its state has been saved as in a move. Call [Owned.Fail] first if that state must not be saved.
 	Background func(ctx context.Context, o *Owned[T]) error
 	// Save, if set, is called in a planned stop, after the last request and Background have returned and the keys have been evicted.
-	// It is repeated until it succeeds, so it has to be idempotent, and the shard's next owner waits for that. It is not called after a
-	// crash, a lost lease or [Owned.Fail].
+	// It is repeated until it succeeds, so it has to be idempotent, and the shard's next owner waits for that. A shard also stops this way
+	// when the worker's lease is about to end, so Save excludes Worker.Failsafe. It is not called after a crash or [Owned.Fail].
 	Save func(ctx context.Context, o *Owned[T]) error
 }
 
@@ -49,10 +50,16 @@ type Service[T any] struct {
 	failedSaves atomic.Int64
 }
 
+var errSaveInFailsafe = errors.New("a service with Config.Save cannot use failsafe mode, in which a successor can take a shard before its " +
+	"state is saved; remove Worker.Failsafe, or keep the state in a Keyed with Evict")
+
 // New returns a service without waiting for the servers. The caller must call Run, and then Close.
 func New[T any](config Config[T]) (*Service[T], error) {
 	if config.Load != nil && config.CatchUp == nil {
 		return nil, errNoCatchUp
+	}
+	if config.Save != nil && config.Worker.Failsafe.Limit != 0 {
+		return nil, errSaveInFailsafe
 	}
 	if err := checkAddress(config.Worker.Address, config.DialPeer != nil); err != nil {
 		return nil, err
@@ -149,6 +156,7 @@ func (s *Service[T]) handle(parent context.Context, shard *shards.Shard) error {
 	if s.config.Background != nil {
 		o.background(func(ctx context.Context) error { return s.config.Background(ctx, owned) })
 	}
+	defer o.guardLease(s.config.Save != nil)()
 	s.dispatch.open(o)
 	shard.Ready() // only now, so that a router never names a worker that has yet to accept requests
 
@@ -157,11 +165,18 @@ func (s *Service[T]) handle(parent context.Context, shard *shards.Shard) error {
 	if s.config.Save != nil {
 		save = func(ctx context.Context) error { return s.config.Save(ctx, owned) }
 	}
-	if err := o.saveAndClose(save); err != nil {
+	planned := o.isIntact()
+	if err := o.saveAndClose(planned, save); err != nil {
 		unsaved := &worker.FlushError{Err: fmt.Errorf("shard %s could not save its state, because %w", shard.Name(), err)}
 		s.failedSaves.Add(1)
 		s.unsaved.Store(unsaved)
-		return unsaved
+		o.state().ReportLostState(unsaved)
+		if planned { // otherwise the final report has to name the cause, which may park the shard
+			return unsaved
+		}
+	}
+	if errors.Is(context.Cause(ctx), errShortLease) {
+		return o.state().Lose(fsm.EndedByLapse, errShortLease.Error())
 	}
 	return context.Cause(ctx)
 }

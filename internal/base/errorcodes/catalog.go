@@ -499,7 +499,7 @@ var catalog = []section{
 		{"SHARD_CAPACITY", "A shard has no owner, because every worker is at its limit.", "Start a worker, or raise `--max-shards-per-worker`."},
 		{"WORKERS_CRASHING", "A group's workers keep dying soon after their start.", "Read their logs, and roll back a bad release."},
 		{"WORKER_UNREACHABLE", "A worker of a [service](shards/services.md#health) cannot deliver to another.", "Check that worker's address."},
-		{"FLUSH_FAILED", "A service has lost a shard while it was still saving that shard's state.", "Repair the data."},
+		{"FLUSH_FAILED", "A service has lost a shard before it had saved that shard's state.", "Repair the data."},
 		{
 			"SHARD_SAVING", "A service's shard has to stop, and [waits until its state is saved](shards/services.md#write-behind).",
 			"Repair the store. Do not kill the worker, because that would lose the unsaved state.",

@@ -19,4 +19,6 @@ type Contact struct {
 	// HasTraffic means that the worker reports its requests. Watchers says what else it watches.
 	HasTraffic bool
 	Watchers   session.Watchers
+	// LostState is the entry without a dispatcher in the latest heartbeat, or zero; see session.Heartbeat.
+	LostState session.Progress
 }

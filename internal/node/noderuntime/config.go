@@ -63,6 +63,8 @@ type Config struct {
 	Traffic func() *session.Traffic
 	// Watchers is like Traffic.
 	Watchers func() *session.Watchers
+	// LostState, if set, is like Traffic. It returns an entry without a dispatcher for Heartbeat.Progress. leased says whether the gate is open.
+	LostState func(leased bool) (session.Progress, bool)
 	// HasPositions, if set, is like Traffic. A group's worker sends its running set only once that returns true.
 	HasPositions func() bool
 

@@ -89,3 +89,9 @@ func (p *pace) reconnectIn(node string, attempt int, now time.Duration) time.Dur
 	}
 	return Backoff(node, attempt, p.interval, p.interval)
 }
+
+// LongestElection returns how old the lease can become in an ordinary change of the leader. The last renewal precedes that change by up to
+// one period, and in a large fleet the node reconnects only with a later heartbeat.
+func (inc *Incarnation) LongestElection() time.Duration {
+	return inc.Timing.Election + inc.Timing.Reconnect + 2*inc.pace.next()
+}

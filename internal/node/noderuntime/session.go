@@ -291,6 +291,11 @@ func (inc *Incarnation) heartbeat(stream session.NodeStream) error {
 		h.Crews = inc.runningSets()
 	}
 	inc.mu.Unlock()
+	if report := inc.node.cfg.LostState; report != nil {
+		if lost, found := report(h.GateOpen); found {
+			h.Progress = append(h.Progress, lost)
+		}
+	}
 	if lagsLeft {
 		inc.lagsAwait.Store(seq)
 	} else {

@@ -49,6 +49,7 @@ type Worker struct {
 
 	census    census
 	fruitless fruitlessRuns
+	lostState lostState
 	refuted   atomic.Pointer[lapse] // see InFailsafe
 	transacts atomic.Bool
 	advances  atomic.Bool
