@@ -33,8 +33,6 @@ func openDatabase(ctx context.Context, open func(url string) (*sql.DB, error)) *
 	if err != nil {
 		log.Fatal(err)
 	}
-	db.SetMaxOpenConns(8)
-	db.SetMaxIdleConns(8)
 	if _, err := db.ExecContext(ctx, "SELECT FROM outbox LIMIT 0"); err != nil {
 		log.Fatalf("read the table of schema.sql: %v", err)
 	}

@@ -53,8 +53,6 @@ func openStore() *store {
 	if err := errors.Join(openErr, timeErr, limitErr); err != nil {
 		log.Fatal(err)
 	}
-	db.SetMaxOpenConns(8)
-	db.SetMaxIdleConns(8)
 	return &store{db, loadTime, shardsql.Failsafe(db, limit)}
 }
 

@@ -32,8 +32,6 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	db.SetMaxOpenConns(8)
-	db.SetMaxIdleConns(8)
 	items := newItemCounter()
 	config := shards.Config{Group: group, Lease: *lease, ProgressDeadline: time.Minute, Trace: traceWith(otel.Tracer("tenants"), items)}
 	api, err := config.NewClient()

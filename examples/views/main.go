@@ -23,8 +23,6 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	db.SetMaxOpenConns(8)
-	db.SetMaxIdleConns(8)
 	app, address := newViews(db), os.Getenv("ADDRESS")
 	svc, err := service.New(app.config(shards.Config{Group: "views", Count: 32, Resizable: true, Address: address}))
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 	"github.com/weir-project/weir/shards/internal/sqlfence"
 )
 
-// Open replaces sql.Open("mysql", dsn).
+// Open replaces sql.Open("mysql", dsn). The pool opens at most 16 connections, unless you call SetMaxOpenConns.
 func Open(dsn string) (*sql.DB, error) {
 	config, err := mysql.ParseDSN(dsn)
 	if err != nil {
@@ -28,7 +28,7 @@ func Open(dsn string) (*sql.DB, error) {
 	if err != nil {
 		return nil, err
 	}
-	return sql.OpenDB(wrapped), nil
+	return sqlfence.Limit(sql.OpenDB(wrapped)), nil
 }
 
 // NewConnector replaces [mysql.NewConnector].

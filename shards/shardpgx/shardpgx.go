@@ -14,9 +14,11 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/jackc/pgx/v5/stdlib"
+
+	"github.com/weir-project/weir/shards/internal/sqlfence"
 )
 
-// Open replaces sql.Open("pgx", url).
+// Open replaces sql.Open("pgx", url). The pool opens at most 16 connections, unless you call SetMaxOpenConns.
 func Open(url string) (*sql.DB, error) { return open(url) }
 
 func open(url string, options ...stdlib.OptionOpenDB) (*sql.DB, error) {
@@ -34,14 +36,21 @@ func open(url string, options ...stdlib.OptionOpenDB) (*sql.DB, error) {
 		Configure(config)
 		return nil
 	})
-	return stdlib.OpenDB(*first, append(options, parseAgain)...), nil
+	return sqlfence.Limit(stdlib.OpenDB(*first, append(options, parseAgain)...)), nil
 }
 
-// NewPool replaces [pgxpool.New].
+// NewPool replaces [pgxpool.New]. Unless the URL sets pool_max_conns, the pool opens at most 16 connections, however many CPUs there are.
 func NewPool(ctx context.Context, url string) (*pgxpool.Pool, error) {
 	config, err := pgxpool.ParseConfig(url)
 	if err != nil {
 		return nil, err
+	}
+	given, err := pgconn.ParseConfig(url) // pgxpool has removed its own parameters
+	if err != nil {
+		return nil, err
+	}
+	if given.RuntimeParams["pool_max_conns"] == "" {
+		config.MaxConns = min(config.MaxConns, max(sqlfence.PoolSize, config.MinConns, config.MinIdleConns))
 	}
 	Configure(config.ConnConfig)
 	return pgxpool.NewWithConfig(ctx, config)

@@ -161,6 +161,9 @@ func (c *call) attempt(onConn bool, begin beginFunc) (err error) {
 		c.link.release() // begin may need the connection that the claim has used
 		acquire = c.link.awaitTurn
 	}
+	if err := c.link.takeShare(c.supervisor.waiting, c.supervisor.caller); err != nil {
+		return err
+	}
 	if err := acquire(c.supervisor.waiting); err != nil {
 		return err
 	}

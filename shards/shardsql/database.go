@@ -22,6 +22,7 @@ type database struct {
 	detecting *semaphore.Weighted
 	detected  atomic.Uint32 // a sqlfence.Dialect, or 0
 	claims    *semaphore.Weighted
+	shares    *semaphore.Weighted // see headroom.go
 	// writer queues the shards at SQLite. It has one writer, and its busy handler polls, so shards that competed for the lock could
 	// starve each other.
 	writer *semaphore.Weighted
@@ -36,7 +37,10 @@ var databases sync.Map //nolint:gochecknoglobals // Do takes a plain *sql.DB, wh
 func databaseOf(db *sql.DB) *database {
 	key := weak.Make(db)
 	d, created := loadOrCreate(&databases, key, func() *database {
-		return &database{detecting: semaphore.NewWeighted(1), claims: semaphore.NewWeighted(maxClaims), writer: semaphore.NewWeighted(1)}
+		return &database{
+			detecting: semaphore.NewWeighted(1), claims: semaphore.NewWeighted(maxClaims), shares: semaphore.NewWeighted(wholeShare),
+			writer: semaphore.NewWeighted(1),
+		}
 	})
 	if created {
 		runtime.AddCleanup(db, databases.Delete, any(key))
@@ -74,7 +78,8 @@ type link struct {
 
 	db      *sql.DB
 	conn    *sql.Conn
-	writing bool // it holds database.writer
+	writing bool  // it holds database.writer
+	share   int64 // its weight in database.shares
 }
 
 func (l *link) awaitTurn(ctx context.Context) error {
@@ -109,7 +114,10 @@ func (l *link) release() {
 	if l.writing {
 		l.writer.Release(1)
 	}
-	l.conn, l.writing = nil, false
+	if l.share > 0 {
+		l.shares.Release(l.share)
+	}
+	l.conn, l.writing, l.share = nil, false, 0
 }
 
 // releaseAfter also closes a connection to a read-only server. After a failover or a move, only a new connection finds the new primary,
