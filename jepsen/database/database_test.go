@@ -55,6 +55,25 @@ func open(t *testing.T, d Database) *sql.DB {
 	return db
 }
 
+func TestACrashedServerRecoversWithItsCommits(t *testing.T) {
+	const durable = "SELECT current_setting('fsync')::bool AND current_setting('full_page_writes')::bool"
+	s, err := StartWith(t.Context(), PostgreSQL, Options{Crashable: true})
+	if err != nil {
+		SkipOrFail(t, err)
+	}
+	defer func() { require.NoError(t, s.Stop()) }()
+	d, err := s.Create(t.Context(), "app")
+	require.NoError(t, err)
+	_, err = open(t, d).Exec("CREATE TABLE settings AS " + durable)
+	require.NoError(t, err)
+
+	require.NoError(t, s.Crash(t.Context()))
+	var wasDurable bool
+	require.NoError(t, open(t, d).QueryRow("TABLE settings").Scan(&wasDurable))
+	require.True(t, wasDurable)
+	require.Contains(t, s.logTail(), "automatic recovery")
+}
+
 func TestEachTestHasADatabaseOfItsOwn(t *testing.T) {
 	eachKind(t, func(t *testing.T, kind Kind) {
 		first, second := New(t, kind), New(t, kind)

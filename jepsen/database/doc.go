@@ -4,8 +4,8 @@
 // Each server has its own port on 127.0.0.1 and a temporary directory. It is stopped and removed when the starting process
 // exits or is killed. Other servers on the machine are not touched.
 //
-// fsync is disabled, so commits survive a server crash but not a power failure. Transactions, locks and isolation levels
-// behave normally.
+// By default there is no fsync and no binary log. Transactions, locks and isolation levels behave normally, but recovery may
+// not, so a test that crashes a server sets [Options.Crashable].
 //
 // Tests call [New] for an empty database on a shared server. Programs call [Start]. The package does not depend on the
 // product, so any test of the full tier may import it.

@@ -21,7 +21,7 @@ func mariadbInstall(data string) []string {
 const mariadbAccounts = "CREATE USER IF NOT EXISTS '" + account + "'@'127.0.0.1';\n" +
 	"GRANT ALL PRIVILEGES ON *.* TO '" + account + "'@'127.0.0.1' WITH GRANT OPTION;\n"
 
-func mariadbRun(data, accounts string, port int, durable bool) []string {
+func mariadbRun(data, accounts string, port int, durable, crashable bool) []string {
 	args := []string{
 		"--no-defaults",
 		"--datadir=" + data,
@@ -31,20 +31,20 @@ func mariadbRun(data, accounts string, port int, durable bool) []string {
 		"--port=" + strconv.Itoa(port),
 		"--socket=" + filepath.Join(filepath.Dir(data), "socket"),
 		"--skip-name-resolve",
-		"--skip-log-bin",
 		"--max-connections=300",
 		"--character-set-server=utf8mb4",
 	}
-	if durable {
-		return args
+	if !durable {
+		args = append(args, "--innodb-buffer-pool-size=64M", "--innodb-log-file-size=16M")
 	}
-	return append(args,
-		"--innodb-buffer-pool-size=64M",
-		"--innodb-log-file-size=16M",
-		"--innodb-flush-method=nosync",
-		"--innodb-doublewrite=OFF",
-		"--innodb-fast-shutdown=2",
-	)
+	switch {
+	case crashable:
+		return append(args, "--log-bin=binlog", "--server-id=1", "--sync-binlog=1", "--innodb-flush-log-at-trx-commit=1")
+	case durable:
+		return append(args, "--skip-log-bin")
+	default:
+		return append(args, "--skip-log-bin", "--innodb-flush-method=nosync", "--innodb-doublewrite=OFF", "--innodb-fast-shutdown=2")
+	}
 }
 
 // mysqlOptions follow MariaDB's options, which MySQL accepts too.

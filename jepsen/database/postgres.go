@@ -18,7 +18,7 @@ func postgresInstall(data string) []string {
 	return []string{"-D", data, "-U", account, "--auth=trust", "--no-sync", "--no-instructions", "--encoding=UTF8", "--locale=C"}
 }
 
-func postgresRun(ctx context.Context, kind Kind, program, data string, port int, durable bool) ([]string, error) {
+func postgresRun(ctx context.Context, kind Kind, program, data string, port int, durable, crashable bool) ([]string, error) {
 	settings := []string{
 		"listen_addresses=127.0.0.1",
 		"unix_socket_directories=",
@@ -28,7 +28,10 @@ func postgresRun(ctx context.Context, kind Kind, program, data string, port int,
 		"log_line_prefix=%m [%p] ",
 	}
 	if !durable {
-		settings = append(settings, "shared_buffers=32MB", "fsync=off", "full_page_writes=off")
+		settings = append(settings, "shared_buffers=32MB")
+	}
+	if !durable && !crashable {
+		settings = append(settings, "fsync=off", "full_page_writes=off")
 	}
 	if kind != PostgreSQL {
 		settings = append(settings, "wal_level=logical", "max_replication_slots=200", "max_wal_senders=200")
@@ -39,7 +42,7 @@ func postgresRun(ctx context.Context, kind Kind, program, data string, port int,
 		if strings.Contains(string(known), pluginList) {
 			settings = append(settings, pluginList+"=pgoutput,test_decoding,wal2json")
 		}
-	} else {
+	} else if !crashable {
 		settings = append(settings, "wal_level=minimal", "max_wal_senders=0")
 	}
 	args := []string{"-D", data, "-p", strconv.Itoa(port)}

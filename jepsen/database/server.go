@@ -51,6 +51,9 @@ type Options struct {
 	Args []string
 	// Env has further variables of the server's environment, as NAME=VALUE.
 	Env []string
+	// Crashable is for a server that a test crashes. Its commits are durable, and MySQL and MariaDB write a binary log. Production
+	// servers have both, and both change what recovery does.
+	Crashable bool
 }
 
 // Start initializes and starts a server and waits until it is ready. It returns [ErrMissing] if the database is not
@@ -155,15 +158,16 @@ func (s *Server) launch(ctx context.Context, install, run string) error {
 
 func (s *Server) arguments(ctx context.Context, program, data string) (install, run []string, err error) {
 	if !s.Kind.mysqlFamily() {
-		run, err = postgresRun(ctx, s.Kind, program, data, s.Port, s.durable)
+		run, err = postgresRun(ctx, s.Kind, program, data, s.Port, s.durable, s.options.Crashable)
 		return postgresInstall(data), run, err
 	}
 	accounts := filepath.Join(s.Folder, "accounts.sql")
 	err = os.WriteFile(accounts, []byte(mariadbAccounts), 0o644) //nolint:gosec // the server's account reads it
+	run = mariadbRun(data, accounts, s.Port, s.durable, s.options.Crashable)
 	if s.Kind == MySQL {
-		return mysqlInstall(data), append(mariadbRun(data, accounts, s.Port, s.durable), mysqlOptions...), err
+		return mysqlInstall(data), append(run, mysqlOptions...), err
 	}
-	return mariadbInstall(data), mariadbRun(data, accounts, s.Port, s.durable), err
+	return mariadbInstall(data), run, err
 }
 
 // handOver chowns the directory to the server's account and returns a command prefix that switches to that account. The
@@ -224,6 +228,26 @@ func (s *Server) Stop() error {
 	err := errors.Join(s.alive.Close(), s.keeper.Wait())
 	if err != nil {
 		return fmt.Errorf("stop %s: %w", s.Kind, err)
+	}
+	return nil
+}
+
+// Crash kills the server with SIGKILL, and returns once it has recovered, at the same port. It needs [Options.Crashable].
+func (s *Server) Crash(ctx context.Context) error {
+	if !s.options.Crashable {
+		return errors.New("a server that a test crashes needs Options.Crashable")
+	}
+	if err := os.WriteFile(filepath.Join(s.Folder, "restart"), nil, 0o600); err != nil {
+		return err
+	}
+	// The pause keeps PostgreSQL from reacting to the death of its first process.
+	if err := errors.Join(s.Freeze(), s.signal(syscall.SIGKILL)); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	if err := s.awaitReady(ctx); err != nil {
+		return fmt.Errorf("restart %s: %w; the end of its log:\n%s", s.Kind, err, s.logTail())
 	}
 	return nil
 }

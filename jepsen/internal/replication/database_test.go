@@ -66,7 +66,16 @@ func newDB(t *testing.T, p product) *db {
 
 // ownServer returns a database on a new server, for tests that would disturb the other databases of a shared one.
 func ownServer(t *testing.T, p product) (*db, *database.Server) {
-	server, err := database.Start(t.Context(), kinds[p])
+	return ownServerWith(t, p, database.Options{})
+}
+
+// crashableServer is ownServer for a test that crashes the server.
+func crashableServer(t *testing.T, p product) (*db, *database.Server) {
+	return ownServerWith(t, p, database.Options{Crashable: true})
+}
+
+func ownServerWith(t *testing.T, p product, options database.Options) (*db, *database.Server) {
+	server, err := database.StartWith(t.Context(), kinds[p], options)
 	if err != nil {
 		database.SkipOrFail(t, err)
 	}

@@ -30,7 +30,7 @@ type serverPair struct {
 }
 
 func newServerPair(t *testing.T) *serverPair {
-	first, server := ownServer(t, postgres18)
+	first, server := crashableServer(t, postgres18)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	second := first.at
@@ -161,7 +161,7 @@ func TestTimeToResumeAfterAFailover(t *testing.T) {
 func TestFailoverWithACopiedSlotIsFollowed(t *testing.T) {
 	t.Parallel()
 	c := sharedCluster(t)
-	source, primary := ownServer(t, postgres15)
+	source, primary := crashableServer(t, postgres15)
 	c.install(t, source).exec(t, orders)
 	f := c.create(t, source, newDB(t, sqlite), "--table", "orders")
 	f.awaitEqual(t, "orders")

@@ -108,7 +108,7 @@ func TestFailover(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c := ownCluster(t, process.Weir(t))
-			source, primary := ownServer(t, test.version)
+			source, primary := crashableServer(t, test.version)
 			c.install(t, source).exec(t, orders)
 			var lagging *standby
 			if test.older {

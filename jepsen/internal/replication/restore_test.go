@@ -25,7 +25,7 @@ type restorable struct {
 }
 
 func newRestorable(t *testing.T, c *testCluster) *restorable {
-	source, server := ownServer(t, postgres15)
+	source, server := crashableServer(t, postgres15)
 	source.pool.SetMaxIdleConns(0) // a connection to a stopped server would fail the first query after its start
 	c.install(t, source).exec(t, orders)
 	return &restorable{

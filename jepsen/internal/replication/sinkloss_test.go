@@ -28,7 +28,7 @@ func TestSinkFailover(t *testing.T) {
 	t.Parallel()
 	c := sharedCluster(t)
 	source := c.install(t, newDB(t, postgres15))
-	sink, primary := ownServer(t, postgres15)
+	sink, primary := crashableServer(t, postgres15)
 	source.exec(t, orders)
 	f := c.create(t, source, sink, "--table", "orders")
 	f.awaitEqual(t, "orders")

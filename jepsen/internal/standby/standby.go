@@ -32,6 +32,7 @@ type member struct {
 
 // startMember starts a server. Its database is named postgres, so a standby needs no step to create it.
 func startMember(ctx context.Context, options database.Options) (*member, error) {
+	options.Crashable = true
 	options.Args = append(options.Args, "-c", "wal_level=replica", "-c", "max_wal_senders=4", "-c", "wal_keep_size=32MB", "-c", "max_wal_size=64MB")
 	server, err := database.StartWith(ctx, database.PostgreSQL, options)
 	if err != nil {
