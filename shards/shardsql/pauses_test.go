@@ -66,7 +66,7 @@ func pauseEverywhere(t *testing.T, s setup, c fenceCase) iter.Seq[outcome] {
 			}
 			if o.paused == "" {
 				requests := 3
-				if isWrapped(s) && s.isPostgres() || withDriver("psycopg", "async-psycopg")(s) { // BEGIN travels with the hold
+				if isWrapped(s) && s.isPostgres() || withDriver("psycopg", "async-psycopg", "pymysql")(s) { // the hold needs no BEGIN of its own
 					requests = 2
 				}
 				require.Greater(t, point, requests, "every transaction begins, holds the row and writes")
