@@ -49,6 +49,11 @@ func (t *transaction) hold(ctx context.Context, watch *sqlfence.Watch) error {
 
 func (t *transaction) enter(ctx context.Context) error {
 	session := &t.conn.session
+	if t.watch.XA {
+		if err := session.CheckXA(ctx); err != nil {
+			return err
+		}
+	}
 	switch {
 	case t.inner == nil:
 	case !t.watch.XA:

@@ -75,9 +75,7 @@ func TestEverySetupOfIsolation(t *testing.T) {
 	for some := range slices.Chunk(variations(), 4) {
 		var setups []setup
 		for _, on := range some {
-			for _, own := range on.ownClients(python.client(on.pythonDriver(), "cursor")) {
-				setups = append(setups, setup{on, own})
-			}
+			setups = append(setups, setup{on, standard}, setup{on, python.client(on.pythonDriver(), "cursor")})
 		}
 		conform(t, setups)
 	}

@@ -34,7 +34,7 @@ func Isolation(level sql.IsolationLevel) Option { return func(s *settings) { s.i
 
 // XA runs the transaction as an XA transaction on MySQL and MariaDB, in which the server rejects every statement that would commit.
 // The function may then send CALL, DO and other statements that are otherwise refused. It costs two round trips, and changes nothing
-// on other databases.
+// on other databases. MariaDB with a binary log can lose such a commit in a crash, so the call fails there with SHARD_CONNECTION_UNSUPPORTED.
 func XA() Option { return func(s *settings) { s.mode.XA = true } }
 
 // ReadOnly begins a read-only transaction, to which the fence adds no statement. It sees everything that earlier owners have committed.

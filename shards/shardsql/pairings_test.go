@@ -31,14 +31,6 @@ func (on target) withXA() target {
 	return on
 }
 
-// ownClients returns the clients of this release that can use the target.
-func (on target) ownClients(python client) []client {
-	if on.xa {
-		return []client{standard}
-	}
-	return []client{standard, python}
-}
-
 func (on target) pythonDriver() string {
 	if on.isMySQL() {
 		return "pymysql"
@@ -53,7 +45,7 @@ func pairReleases(t *testing.T, list ...target) {
 	for _, on := range list {
 		previous, installer := python060.client(on.pythonDriver(), "cursor"), python050.client(on.pythonDriver(), "cursor")
 		storedFunctions := fenceCase{name: "over the functions of 0.5.0", where: setup.isPostgres, installer: &installer}
-		for _, own := range on.ownClients(current.client(on.pythonDriver(), "cursor")) {
+		for _, own := range []client{standard, current.client(on.pythonDriver(), "cursor")} {
 			pair(t, setup{on, own}, []fenceCase{{name: "from 0.6.0", stale: &previous}, {name: "by 0.6.0", successor: &previous}, storedFunctions})
 			pair(t, setup{on.withoutDDL(), own}, []fenceCase{storedFunctions}) // so the functions are not upgraded
 		}

@@ -81,7 +81,8 @@ func (p *pythonPackage) client(driver, layer string) client {
 		}
 		owner := p.borrow(r.t)
 		owner.t, owner.reach, owner.forbidDDL = r.t, reach, r.forbidDDL && p.release == ""
-		require.NoError(r.t, owner.request("open", driver, layer, address, r.isolation, r.parallel && p.release != "0.4.0", r.idleTimeout.Seconds()))
+		parallel, xa := r.parallel && p.release != "0.4.0", r.xa && p.release == ""
+		require.NoError(r.t, owner.request("open", driver, layer, address, r.isolation, parallel, r.idleTimeout.Seconds(), xa))
 		return owner.transact
 	}}
 }

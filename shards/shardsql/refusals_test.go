@@ -172,6 +172,26 @@ func TestMySQLKeepsTheWarningsAndTheTransactionAfterAnOrdinaryError(t *testing.T
 	}
 }
 
+// MariaDB would load the empty table in bulk, and undo the first row too.
+func TestAnIgnoredErrorUndoesOnlyItsStatementAlthoughTheSessionHasNoChecks(t *testing.T) {
+	unchecked := mariadb
+	unchecked.parameters = "unique_checks=0&foreign_key_checks=0"
+	each(t, []target{unchecked, unchecked.withXA()}, func(t *testing.T, r *rig) {
+		r.exec("CREATE TABLE loaded (id INT PRIMARY KEY)")
+		owned, _ := r.own("w", 1)
+		db := r.pool(1)
+		require.NoError(t, shardsql.Do(t.Context(), db, owned[0], func(_ context.Context, tx *sql.Tx) error {
+			assert.NoError(t, errorOf(tx.Exec("INSERT INTO loaded VALUES (1)")))
+			assert.ErrorContains(t, errorOf(tx.Exec("INSERT INTO loaded VALUES (2), (1)")), "1062")
+			return nil
+		}, r.options()...))
+		require.Equal(t, 1, r.number("SELECT count(*) FROM loaded"))
+		var checks bool
+		require.NoError(t, db.QueryRow("SELECT @@unique_checks").Scan(&checks))
+		require.False(t, checks)
+	})
+}
+
 func TestXARunsProceduresAndCommitsAllOrNothing(t *testing.T) {
 	each(t, []target{mysql8, mariadb}, func(t *testing.T, r *rig) {
 		r.createAccounts()

@@ -709,13 +709,13 @@ var catalog = []section{
 		},
 		{
 			"SHARD_STATEMENT_REFUSED",
-			"A statement could have ended its transaction on MySQL, as DDL does, or `CALL` in Go. Nothing was committed.",
-			"Run DDL outside the transaction. To [call a procedure](shards/sql.md#procedures-on-mysql) in Go, pass the option `shardsql.XA()`.",
+			"A statement could have ended its transaction on MySQL, as DDL and `CALL` can. Nothing was committed.",
+			"Run DDL outside the transaction. To [call a procedure](shards/sql.md#procedures-on-mysql), pass the option `shardsql.XA()`, or `xa=True` in Python.",
 		},
 		{
 			"SHARD_CONNECTION_UNSUPPORTED",
-			"A Go worker uses a connection on which a statement could escape the fence.",
-			"[Open the database](shards/sql.md#open-the-database) with the line that the message names.",
+			"A Go worker uses a connection on which a statement could escape the fence, or a worker asks for XA on MariaDB with a binary log.",
+			"[Open the database](shards/sql.md#open-the-database) with the line that the message names, or remove the option for XA.",
 		},
 		{
 			"SHARD_TX_IDLE",

@@ -58,7 +58,7 @@ def for_layer(layer):
 
 
 class Owner:
-    def open(self, driver, layer, address, isolation, parallel, idle_timeout):
+    def open(self, driver, layer, address, isolation, parallel, idle_timeout, xa):
         def traced():
             return trace(connect(driver, address))
 
@@ -73,7 +73,7 @@ class Owner:
         self.driver = driver
         self.layer = layer
         self.shards = {}
-        options = {"parallel": True} if parallel else {}
+        options = {name: True for name, is_set in (("parallel", parallel), ("xa", xa)) if is_set}
         if layer == "cursor":
             self.db = weir.sql.Database(traced, idle_timeout=idle_timeout, **options)
             self.close = self.db.close
@@ -217,7 +217,7 @@ def default_isolation(address):
 class AsyncOwner:
     """Is Owner for the drivers "asyncpg" and "async-psycopg"."""
 
-    def open(self, driver, layer, address, isolation, parallel, idle_timeout):
+    def open(self, driver, layer, address, isolation, parallel, idle_timeout, xa):
         self.driver = driver.removeprefix("async-")
         self.layer = layer
         self.shards = {}

@@ -1,7 +1,12 @@
+import json
+from pathlib import Path
+
 import pytest
 
+from weir._sql import mysql_filter
 from weir._sql.syntax import MYSQL, POSTGRES, SQLITE
 
+VECTORS = json.loads((Path(__file__).parents[3] / "shards/internal/sqltext/testdata/mysql.json").read_bytes())
 FUNCTION = "CREATE FUNCTION f() RETURNS int BEGIN ATOMIC SELECT CASE WHEN true THEN 1 END; END"
 
 
@@ -65,3 +70,14 @@ def test_writes_are_told_from_reads(sql, word):
 ])
 def test_writes_are_found_in_the_syntax_of_mysql(backslashes, sql, word):
     assert MYSQL[backslashes].writing(sql) == word
+
+
+@pytest.mark.parametrize("vector", VECTORS["statements"], ids=lambda vector: vector["text"])
+def test_mysql_has_the_statement_filter_of_go(vector):
+    assert mysql_filter.may_end(vector["text"], several=False) == vector["alone"]
+    assert mysql_filter.may_end(vector["text"], several=True) == vector["several"]
+
+
+@pytest.mark.parametrize("vector", VECTORS["errors"], ids=lambda vector: str(vector["number"]))
+def test_mysql_survives_the_same_errors_as_in_go(vector):
+    assert mysql_filter.survives(vector["number"], vector["state"], survives_timeouts=False) == vector["survives"]

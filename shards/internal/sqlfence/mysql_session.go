@@ -15,6 +15,9 @@ import (
 
 var errSlotTaken = fmt.Errorf("%w: another session has the named lock", ErrNotHeld)
 
+var errLosesXA = unsupportedError{"MariaDB with a binary log can take back a committed XA transaction when it crashes; remove the option " +
+	"shardsql.XA(), and replace each CALL with the procedure's statements or with a stored function"}
+
 // DriverConn is the part of a driver's connection that the fence uses.
 type DriverConn interface {
 	driver.ConnPrepareContext
@@ -22,9 +25,9 @@ type DriverConn interface {
 	driver.QueryerContext
 }
 
-// MySQLSession is what the fence has changed in the session of a wrapped connection: autocommit is off, the idle timeout is set, and the
-// session has the named lock of one slot. All of that outlasts a commit, so that the next transaction needs only its hold. The connection
-// must call Leave before it serves any other purpose, and close itself after any error.
+// MySQLSession is what the fence has changed in the session of a wrapped connection: autocommit is off, unique checks are on, the idle
+// timeout is set, and the session has the named lock of one slot. All of that outlasts a commit, so that the next transaction needs only its
+// hold. The connection must call Leave before it serves any other purpose, and close itself after any error.
 type MySQLSession struct {
 	Conn DriverConn
 
@@ -34,6 +37,8 @@ type MySQLSession struct {
 	xid string
 	// survivesTimeouts is set if the server rolls back only the statement that has waited too long for a lock.
 	survivesTimeouts bool
+	// allowsXA is set once the server has been checked. The binary log cannot be turned on while it runs.
+	allowsXA bool
 	// again is prepared, because parsing would take a quarter of its time.
 	again driver.StmtQueryContext
 }
@@ -119,6 +124,27 @@ func (s *MySQLSession) holdAgain(ctx context.Context, w *Watch, begin *driver.Tx
 		{Value: int64(owner.Token)},
 	}
 	return s.lockRow(ctx, w, begin, func() (driver.Rows, error) { return s.again.QueryContext(ctx, arguments) })
+}
+
+// CheckXA refuses MariaDB with a binary log. That prepares even a one-phase commit in InnoDB, under another id than it writes to the
+// binary log. Recovery cannot match the two, and leaves an acknowledged transaction prepared.
+func (s *MySQLSession) CheckXA(ctx context.Context) error {
+	if s.allowsXA {
+		return nil
+	}
+	rows, err := s.Conn.QueryContext(ctx, mysqlLosesXA, nil)
+	if err != nil {
+		return err
+	}
+	loses := make([]driver.Value, 1)
+	if err := errors.Join(rows.Next(loses), rows.Close()); err != nil {
+		return err
+	}
+	if loses[0] != int64(0) {
+		return errLosesXA
+	}
+	s.allowsXA = true
+	return nil
 }
 
 // Begin sets the options of the next transaction, and starts that if it is an XA transaction. Any other starts with its first query.
@@ -212,6 +238,7 @@ func (s *MySQLSession) execXA(ctx context.Context, statement string) error {
 
 // Survives reports whether a transaction certainly continues after an error of the server. InnoDB rolls back as a whole after a deadlock
 // and some other errors, which depend on its version and settings, and the session then begins another transaction without a word.
+// The list presumes unique checks. Without them, MariaDB may load an empty table in bulk, and any error then undoes earlier statements too.
 func (s *MySQLSession) Survives(number uint16, state string) bool {
 	const lockTimeout = 1205
 	// The classes are those of warnings, a missing row, an unsupported feature, cardinality, data, constraints, a read-only transaction,

@@ -143,8 +143,8 @@ WHERE table_name IN (${rows}) AND start_key = '' AND ${condition} AND ${free}`
 
 // The statements of a wrapped connection to MySQL or MariaDB.
 const (
-	mysqlEnterSession = `SET @weir_autocommit = @@autocommit, @weir_timeout = @@wait_timeout,
-  @weir_locked = GET_LOCK(${lock}, @@innodb_lock_wait_timeout), wait_timeout = ${idle}, autocommit = 0`
+	mysqlEnterSession = `SET @weir_autocommit = @@autocommit, @weir_timeout = @@wait_timeout, @weir_unique = @@unique_checks,
+  @weir_locked = GET_LOCK(${lock}, @@innodb_lock_wait_timeout), wait_timeout = ${idle}, unique_checks = 1, autocommit = 0`
 
 	mysqlEndOpenTransaction = `, autocommit = 1, autocommit = 0`
 
@@ -157,12 +157,14 @@ WHERE table_name = CONVERT(UNHEX(?) USING utf8mb4) COLLATE utf8mb4_bin AND start
 
 	mysqlCommit = `COMMIT AND NO CHAIN NO RELEASE`
 
+	mysqlLosesXA    = `SELECT 0 /*M! + @@log_bin */`
 	mysqlStartXA    = `XA START ${xid}`
 	mysqlEndXA      = `XA END ${xid}`
 	mysqlCommitXA   = `XA COMMIT ${xid} ONE PHASE`
 	mysqlRollbackXA = `XA ROLLBACK ${xid}`
 
-	mysqlLeaveSession = `SET @weir_locked = RELEASE_LOCK(${lock}), autocommit = 1, autocommit = @weir_autocommit, wait_timeout = @weir_timeout`
+	mysqlLeaveSession = `SET @weir_locked = RELEASE_LOCK(${lock}), autocommit = 1, autocommit = @weir_autocommit, wait_timeout = @weir_timeout,
+  unique_checks = @weir_unique`
 )
 
 // The statements for SQLite.

@@ -16,7 +16,7 @@ var ErrEndRefused = errors.New("SHARD_TX_ENDED: the function has tried to end it
 func StatementRefused(word string) error {
 	return fmt.Errorf("SHARD_STATEMENT_REFUSED: on MySQL, the statement that begins with %q could end the transaction unnoticed, so it was "+
 		"not sent, and the transaction is rolled back; run DDL outside the function, write DELETE instead of TRUNCATE and SELECT instead "+
-		"of DO, or pass the option shardsql.XA() for CALL and other statements that do not commit", word)
+		"of DO, set neither autocommit nor unique_checks, or pass the option shardsql.XA() for CALL and other statements that do not commit", word)
 }
 
 // A wrapped connection is one of package shardpgx or shardmysql. It sees all statements, and learns from their contexts which are the

@@ -36,7 +36,7 @@ func (s Syntax) Ends(text string) bool {
 
 // MayEndMySQL returns the first word of a statement that could end a MySQL transaction without an error, or the empty string if a text
 // has none. several says whether the session accepts more than one statement in a text. Where those begin depends on its sql_mode, so
-// the text must then be safe under every mode.
+// the text must then be safe under every mode. The Python package has the same filter, and both are tested with testdata/mysql.json.
 func MayEndMySQL(text string, several bool) string {
 	for _, quoting := range []lexer{
 		{MySQL: true, Backslashes: true},
@@ -79,7 +79,8 @@ func (l *lexer) keepsTransaction() bool {
 	}
 }
 
-// onlyAssigns follows SET. It looks for autocommit in the text, since that name can be quoted.
+// onlyAssigns follows SET. It looks for the fence's variables in the text, since their names can be quoted. Without unique_checks, MariaDB
+// can undo a transaction's earlier statements and still commit it.
 func (l *lexer) onlyAssigns() bool {
 	text := l.rest
 	for !l.accept(";", "") {
@@ -88,7 +89,8 @@ func (l *lexer) onlyAssigns() bool {
 		}
 		l.next()
 	}
-	return !strings.Contains(strings.ToLower(text[:len(text)-len(l.rest)]), "autocommit")
+	text = strings.ToLower(text[:len(text)-len(l.rest)])
+	return !strings.Contains(text, "autocommit") && !strings.Contains(text, "unique_checks")
 }
 
 // accept consumes the next token if it is one of the words.

@@ -1,6 +1,8 @@
 package sqltext
 
 import (
+	"encoding/json"
+	"os"
 	"strings"
 	"testing"
 
@@ -46,23 +48,17 @@ func TestEnds(t *testing.T) {
 }
 
 func TestMayEndMySQL(t *testing.T) {
-	for _, text := range []string{
-		"", "-- name: Get :one\nselect 1;\n", "(SELECT 1)", "/* a */ UPDATE t SET s = 'a;b'", "SAVEPOINT s; ROLLBACK TO s;; RELEASE SAVEPOINT s",
-		"SET @n = ROW_COUNT(); SELECT @@autocommit, password FROM t", "LOAD DATA LOCAL INFILE 'f' INTO TABLE t",
-		"CREATE OR REPLACE TEMPORARY TABLE t (n INT)", "DROP TEMPORARY TABLE t",
-	} {
-		assert.Empty(t, MayEndMySQL(text, true), text)
+	file, err := os.ReadFile("testdata/mysql.json")
+	require.NoError(t, err)
+	var vectors struct {
+		Statements []struct{ Text, Alone, Several string }
 	}
-	for text, want := range map[string]string{
-		"ROLLBACK": "ROLLBACK", "call p()": "call", "DO f()": "DO", "DROP TABLE t": "DROP", "CREATE TABLE temporary (n INT)": "CREATE",
-		"EXECUTE s": "EXECUTE", "LOAD INDEX INTO CACHE t": "LOAD", "SELECT 1; TRUNCATE t": "TRUNCATE",
-		"SET @n = 1, @@`AutoCommit` = 1": "SET", "SET @n = 1, PASSWORD = ''": "SET", "SET STATEMENT a = 1 FOR DROP TABLE t": "SET",
-		`SELECT '\'; COMMIT; -- '`: "COMMIT", `SELECT '\''; COMMIT`: "COMMIT", `SELECT '\'' AS "\"; COMMIT; -- "'`: "COMMIT",
-		"/*! CREATE TABLE t */ SELECT 1": "/", "/*M! CREATE TABLE t */ SELECT 1": "/",
-	} {
-		assert.Equal(t, want, MayEndMySQL(text, true), text)
+	require.NoError(t, json.Unmarshal(file, &vectors))
+	require.NotEmpty(t, vectors.Statements)
+	for _, v := range vectors.Statements {
+		assert.Equal(t, v.Alone, MayEndMySQL(v.Text, false), v.Text)
+		assert.Equal(t, v.Several, MayEndMySQL(v.Text, true), v.Text)
 	}
-	assert.Empty(t, MayEndMySQL(`SELECT 'it\'s; fine'`, false))
 }
 
 func FuzzEnds(f *testing.F) {

@@ -41,11 +41,11 @@ class Database(Fence[Connection]):
 
     def __init__(
         self, engine: Engine, idle_timeout: float | None = None, parallel: bool = False,
-        *, explicit_commits: bool = True,
+        *, explicit_commits: bool = True, xa: bool = False,
     ) -> None:
         if not isinstance(explicit_commits, bool):
             raise TypeError(f"explicit_commits must be True or False, not {explicit_commits!r}; leave it out for True")
-        super().__init__(engine, idle_timeout, parallel)
+        super().__init__(engine, idle_timeout, parallel, xa)
         if engine.dialect.is_async and not isinstance(self._waits, TaskWaits):
             raise TypeError("this engine has an async driver; use weir.sqlalchemy.AsyncDatabase")
         listen_to(engine)

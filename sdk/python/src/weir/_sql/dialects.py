@@ -2,7 +2,6 @@
 
 import math
 import re
-import secrets
 import threading
 from abc import ABC, abstractmethod
 from collections.abc import Iterator, Sequence
@@ -13,7 +12,7 @@ from typing import Any, NamedTuple
 from weir._errors import WeirError, describe
 from weir._shard import Loss, Shard, ownership_of
 from weir._sql import statements as sql
-from weir._sql.failures import Failure, classify, read_only_server, sql_state
+from weir._sql.failures import Failure, classify, sql_state
 
 # The number of named locks that an owner row has on MySQL. It is part of the format.
 SLOTS = 16
@@ -56,6 +55,7 @@ class Owner:
 
     shard: Shard
     parallel: bool
+    xa: bool
     table: TableID = TableID("", 0)  # the fence's, as of the claim
     by_function: bool = False  # see use_functions
     values: dict[str, str] = field(default_factory=dict)
@@ -292,18 +292,13 @@ class PostgreSQL(Link):
 
 
 class MySQL(Link):
-    """Runs every transaction as an XA transaction, which only a statement with its random id can end.
-
-    MySQL otherwise commits before DDL, lets procedures commit, and continues after a deadlock without the owner row's
-    lock. Inside XA, the server rejects all of that. Nothing is prepared, so the end of the session still rolls back.
-    """
+    """The claims on MySQL and MariaDB. mysql_links.py has the transactions."""
 
     kind = "mysql"
     schema = sql.MYSQL_TABLE
     server_is_read_only = sql.MYSQL_READ_ONLY
     identify = sql.MYSQL_IDENTIFY
     unless_present = " ON DUPLICATE KEY UPDATE epoch = epoch"
-    _can_roll_back = False
 
     def _encoded(self, digits: str) -> str:
         return f"_utf8mb4 X'{digits}'"
@@ -352,57 +347,6 @@ class MySQL(Link):
         with slots.take() if self.owner.parallel and not self.read_only else only_first as slot:
             self._values["lock"] = self._lock(self._values["owner_row"], self.shard.token, slot)
             yield
-
-    def hold(self, idle: float) -> bool:
-        if self.is_dirty:  # a session's previous transaction has failed to leave, so the next statement must fail
-            self.connection.close()
-        self.is_dirty = True
-        self._values["xid"] = f"'weir-{secrets.token_hex(16)}'"  # it must be unique in the whole server
-        try:
-            self._start()
-        except Exception as error:
-            if error.args[:1] not in ((1400,), (1568,)):
-                raise
-            self.connection.commit()  # a pool's listener has begun a transaction, which BEGIN would commit too
-            self._start()
-        held = self.read_only or self._enter(idle)
-        self._can_roll_back = True  # after an error above, the state is unknown, and the connection is discarded
-        return held
-
-    def _start(self) -> None:
-        if self.read_only:
-            self.execute("SET TRANSACTION READ ONLY")
-        self.execute("XA START ${xid}")
-
-    def _enter(self, idle: float) -> bool:
-        locking = "LOCK IN SHARE MODE" if self.owner.parallel else "FOR UPDATE"
-        self.execute(sql.MYSQL_ENTER, locking=locking, idle=math.ceil(idle) or "@@wait_timeout")
-        (held, read_only), = self.query(sql.MYSQL_HELD)
-        if read_only:  # the lock can succeed there
-            raise read_only_server()
-        return bool(held)
-
-    def _verify(self) -> bool:
-        """Only this statement reliably tells of a rollback by the server. MariaDB would still accept the commit."""
-        self.execute("XA END ${xid}")
-        return True
-
-    def commit(self) -> None:
-        self._finish("XA COMMIT ${xid} ONE PHASE")
-
-    def rollback(self) -> None:
-        if self._can_roll_back:
-            with suppress(Exception):  # it has been sent before, or the server has rolled back
-                self._verify()
-            self._finish("XA ROLLBACK ${xid}")
-
-    def _finish(self, statement: str) -> None:
-        self.execute(statement)
-        self._can_roll_back = False
-        with suppress(Exception):  # the outcome is settled, and a dirty connection is discarded
-            if not self.read_only:
-                self.execute(sql.MYSQL_LEAVE)
-            self.is_dirty = False
 
 
 class SQLite(Link):

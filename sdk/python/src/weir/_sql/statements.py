@@ -126,11 +126,19 @@ MYSQL_READ_ONLY = """CAST(@@read_only AS CHAR) NOT IN ('0', 'OFF')
   OR CAST(@@innodb_read_only AS CHAR) NOT IN ('0', 'OFF')"""
 MYSQL_LOCK = "SHA2(CONCAT(CAST(DATABASE() AS BINARY), '/', ${row}, '/', ${epoch}), 256)"
 MYSQL_SLOT = "CONCAT(LEFT(${lock}, 60), '/', ${slot})"
-MYSQL_ENTER = """SET @weir_timeout = @@wait_timeout, @weir_locked = GET_LOCK(${lock}, @@innodb_lock_wait_timeout),
-  wait_timeout = CAST(
+MYSQL_SETTINGS = "SELECT @@innodb_rollback_on_timeout, 0 /*M! + @@log_bin */"
+MYSQL_ENTER = """SET @weir_autocommit = @@autocommit, @weir_timeout = @@wait_timeout, @weir_unique = @@unique_checks,
+  unique_checks = 1,"""
+MYSQL_HOLD = """wait_timeout = ${idle}, autocommit = 0,
+  autocommit = IF(GET_LOCK(${lock}, @@innodb_lock_wait_timeout) AND NOT (${read_only})
+    AND EXISTS (SELECT 1 FROM weir_shard_fence WHERE ${own} ${locking}), 0, 1)"""
+MYSQL_HOLD_IN_XA = """@weir_locked = GET_LOCK(${lock}, @@innodb_lock_wait_timeout), wait_timeout = CAST(
     IF(EXISTS (SELECT 1 FROM weir_shard_fence WHERE ${own} ${locking}), GREATEST(${idle}, 2), 1) AS UNSIGNED)"""
-MYSQL_HELD = "SELECT @weir_locked <=> 1 AND @@wait_timeout > 1, ${read_only}"
-MYSQL_LEAVE = "SET @weir_locked = RELEASE_LOCK(${lock}), wait_timeout = @weir_timeout"
+MYSQL_HELD_IN_XA = "SELECT @weir_locked <=> 1 AND @@wait_timeout > 1, ${read_only}"
+MYSQL_COMMIT = "COMMIT AND NO CHAIN NO RELEASE"
+MYSQL_ROLLBACK = "ROLLBACK AND NO CHAIN NO RELEASE"
+MYSQL_LEAVE = """SET @weir_locked = RELEASE_LOCK(${lock}), autocommit = 1, autocommit = @weir_autocommit,
+  wait_timeout = @weir_timeout, unique_checks = @weir_unique"""
 MYSQL_UNLOCKED_ROWS = """SELECT table_name FROM weir_shard_fence FORCE INDEX (PRIMARY)
 WHERE table_name IN (${rows}) AND start_key = '' AND ${condition} FOR UPDATE SKIP LOCKED"""
 MYSQL_UPDATE = """UPDATE weir_shard_fence FORCE INDEX (PRIMARY) SET ${assignment}

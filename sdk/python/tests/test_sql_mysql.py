@@ -1,15 +1,18 @@
-"""The XA transactions on MySQL and MariaDB, through each layer of the package."""
+"""The transactions on MySQL and MariaDB, with the statement filter and with XA, through each layer of the package."""
 
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, contextmanager, suppress
+from contextlib import closing, contextmanager, nullcontext, suppress
 from functools import partial
+from urllib.parse import urlsplit
 
 import django.db
 import pymysql
 import pytest
 import sqlalchemy
+from link import Link
+from pymysql.constants import CLIENT
 from sql_fixtures import connect, engine_for
 
 import weir
@@ -25,14 +28,25 @@ pytestmark = pytest.mark.parametrize("store", ["pymysql"], indirect=True)  # Dja
 ERRORS = (weir.WeirError, pymysql.Error, sqlalchemy.exc.DBAPIError, django.db.Error)
 
 
+@pytest.fixture(params=[False, True], ids=["filter", "xa"])
+def xa(request):
+    return request.param
+
+
+@pytest.fixture
+def db(store, xa):
+    with closing(weir.sql.Database(store.connect, xa=xa)) as db:
+        yield db
+
+
 @pytest.fixture(params=["cursor", "connection", "session", "django"])
-def block(request, store):
+def block(request, store, db, xa):
     """Opens a transaction on a pool of one connection, and yields a function that runs a statement."""
     engine = engine_for(store.driver, store.connect, pool_size=1, max_overflow=0)
     layer = request.param
-    db = store.db if layer == "cursor" else weir.sqlalchemy.Database(engine)
+    db = db if layer == "cursor" else weir.sqlalchemy.Database(engine, xa=xa)
     if layer == "django":
-        db = weir.django.Database(request.getfixturevalue("alias"))
+        db = weir.django.Database(request.getfixturevalue("alias"), xa=xa)
 
     @contextmanager
     def open_block(shard, read_only=False):
@@ -79,9 +93,91 @@ def test_a_statement_that_would_commit_fails_the_block(store, block, statement):
 @pytest.mark.parametrize("start", ["DO 0", "SELECT 1"], ids=["at once", "after a result"])
 def test_a_procedure_cannot_commit(store, block, read_only, start):
     call = procedure(store, f"{start}; COMMIT; {store.insert(1)}; COMMIT")
-    with pytest.raises(RolledBack, match="inside a procedure"), block(store.shard(1), read_only) as run:
+    with pytest.raises(RolledBack, match="SHARD_STATEMENT_REFUSED"), block(store.shard(1), read_only) as run:
         run(call)
     assert store.values() == []
+
+
+def test_a_procedure_needs_xa(store, block, xa):
+    call = procedure(store, store.insert(1))
+    with nullcontext() if xa else pytest.raises(RolledBack, match="'CALL'.*xa=True"), block(store.shard(1)) as run:
+        run(call)
+    assert store.values() == ([1] if xa else [])
+
+
+def test_an_atomic_block_of_django_has_the_option(store, alias, xa):
+    procedure(store, store.insert(1))
+    with suppress(RolledBack), weir.django.atomic(store.shard(1), alias, xa=xa):
+        django.db.connections[alias].cursor().callproc(f"p{store.group}")
+    assert store.values() == ([1] if xa else [])
+
+
+def connect_with(store, **options):
+    url = urlsplit(store.address)
+    options = {"host": url.hostname, "port": url.port, "user": url.username, "database": url.path[1:], **options}
+    return pymysql.connect(ssl_disabled=True, **options)
+
+
+@pytest.mark.parametrize("escape", [
+    lambda cursor: cursor.execute("SELECT 1; COMMIT"),
+    lambda cursor: cursor.execute(b"SET autocommit = 1"),
+    lambda cursor: cursor.execute("SET unique_checks = 0"),
+    lambda cursor: cursor.connection.query(bytearray(b"COMMIT")),
+    lambda cursor: cursor.executemany("SELECT %s; COMMIT", [(1,)]),
+    lambda cursor: cursor.callproc("missing", (1,)),
+])
+def test_every_way_to_send_passes_the_filter(store, escape):
+    store.db = weir.sql.Database(partial(connect_with, store, client_flag=CLIENT.MULTI_STATEMENTS))
+    with pytest.raises(RolledBack, match="SHARD_STATEMENT_REFUSED"), store.db.transaction(store.shard(1)) as cursor:
+        cursor.execute(f"{store.insert(1)}; {store.insert(2)}")
+        with suppress(*ERRORS):
+            escape(cursor)
+    assert store.values() == []
+
+
+def test_an_ignored_error_undoes_only_its_statement_although_the_session_has_no_checks(store, xa):
+    """MariaDB would load the empty table in bulk, and undo the first row too."""
+    opened = connect_with(store, init_command="SET unique_checks = 0, foreign_key_checks = 0")
+    store.db = weir.sql.Database(lambda: opened, xa=xa)
+    with store.db.transaction(store.shard(1)) as cursor:
+        cursor.execute(store.insert(1))
+        pytest.raises(pymysql.IntegrityError, cursor.execute, store.insert("2), (1"))
+        assert cursor.connection.show_warnings()[0][1] == 1062
+    assert store.values() == [1]
+    with store.db.transaction(store.shard(1), read_only=True) as cursor:
+        cursor.execute("SELECT @@unique_checks")
+        assert cursor.fetchall() == ((0,),)
+
+
+@pytest.mark.parametrize("autocommit, read_only, added", [(False, False, 2), (True, False, 3), (False, True, 1)])
+def test_the_number_of_round_trips(store, autocommit, read_only, added):
+    link = Link(urlsplit(store.address).netloc.partition("@")[2])
+    port = int(link.address.rpartition(":")[2])
+    store.db = weir.sql.Database(partial(connect_with, store, port=port, autocommit=autocommit))
+    shard = store.shard(1)
+    store.write(shard, 1)
+    link.requests = 0
+    store.db.run(shard, lambda cursor: cursor.execute("SELECT 1"), read_only=read_only)
+    assert link.requests == 2 + added
+
+
+def test_a_failed_hold_releases_the_row_by_itself(store):
+    """A stale owner could be paused right after it, and InnoDB locks the row even though it has another token."""
+    class Pausing(pymysql.Connection):
+        def query(self, sql, unbuffered=False):
+            result = super().query(sql, unbuffered)
+            if "GET_LOCK" in sql:
+                seen.append(store.plain(f"SELECT epoch FROM weir_shard_fence WHERE table_name = '{store.group}/0' "
+                                        "FOR UPDATE SKIP LOCKED"))
+            return result
+
+    connection, seen, stale = store.connect(), [], store.shard(1)
+    connection.__class__ = Pausing
+    with closing(weir.sql.Database(lambda: connection)) as old:
+        old.run(stale, lambda _: None)
+        store.write(store.shard(2), 2)
+        pytest.raises(weir.NotOwner, old.run, stale, lambda cursor: cursor.execute(store.insert(1)))
+    assert (seen, store.values()) == ([[], [2]], [2])
 
 
 @pytest.mark.parametrize("read_only", [False, True])
@@ -108,9 +204,9 @@ def deadlock(store, run):
         waiting.result()
 
 
-@pytest.mark.parametrize("form", ["SELECT {}()", "DO {}()"])
+@pytest.mark.parametrize("xa, form", [(False, "SELECT {}()"), (True, "SELECT {}()"), (True, "DO {}()")])
 @pytest.mark.parametrize("continues", [False, True])
-def test_nothing_commits_after_an_ignored_or_hidden_deadlock(store, block, form, continues):
+def test_nothing_commits_after_an_ignored_or_hidden_deadlock(store, block, xa, form, continues):
     function = f"f{store.group}"
     store.plain(f"CREATE FUNCTION {function}() RETURNS int DETERMINISTIC BEGIN {store.insert(2)}; RETURN 1; END")
     store.plain(store.insert(1))
@@ -123,9 +219,23 @@ def test_nothing_commits_after_an_ignored_or_hidden_deadlock(store, block, form,
     require_no_locks(store)
 
 
-def test_a_deadlock_inside_a_savepoint_of_django(store, alias):
+@pytest.mark.parametrize("is_read", [False, True])
+def test_nothing_commits_after_a_deadlock_that_follows_the_first_rows(store, db, is_read):
+    store.plain(store.insert("0), (1"))
+    with pytest.raises((RolledBack, pymysql.OperationalError), match="1213"), db.transaction(store.shard(1)) as cursor:
+        rows = cursor.connection.cursor(pymysql.cursors.SSCursor)
+        with deadlock(store, cursor.execute):
+            rows.execute(f"SELECT v FROM {store.table} ORDER BY v FOR UPDATE")
+        if is_read:
+            pytest.raises(pymysql.OperationalError, rows.fetchall)
+            cursor.execute(store.insert(3))
+    assert store.values() == [0, 1]
+
+
+def test_a_deadlock_inside_a_savepoint_of_django(store, alias, xa):
     store.plain(store.insert(1))
-    with pytest.raises(RolledBack, match="1213"), weir.django.Database(alias).transaction(store.shard(1)) as cursor:
+    db = weir.django.Database(alias, xa=xa)
+    with pytest.raises(RolledBack, match="1213"), db.transaction(store.shard(1)) as cursor:
         with deadlock(store, cursor.execute), django.db.transaction.atomic(alias):
             cursor.execute(store.insert(2))
 
@@ -139,10 +249,10 @@ def test_django_cannot_end_the_transaction(store, alias):
     assert store.values() == []
 
 
-def test_a_session_continues_after_a_deadlock_and_its_rollback(store):
+def test_a_session_continues_after_a_deadlock_and_its_rollback(store, xa):
     store.plain(store.insert(1))
     engine = engine_for("pymysql", store.connect)
-    with weir.sqlalchemy.Database(engine).session(store.shard(1)) as session:
+    with weir.sqlalchemy.Database(engine, xa=xa).session(store.shard(1)) as session:
         def run(sql):
             session.execute(sqlalchemy.text(sql))
 
@@ -156,9 +266,9 @@ def test_a_session_continues_after_a_deadlock_and_its_rollback(store):
 
 
 @pytest.mark.parametrize("read_only", [False, True])
-def test_a_transaction_that_a_listener_has_begun_is_committed_first(store, read_only):
+def test_a_transaction_that_a_listener_has_begun_is_committed_first(store, xa, read_only):
     engine = engine_for("pymysql", store.connect)
-    db, shard = weir.sqlalchemy.Database(engine), store.shard(1)
+    db, shard = weir.sqlalchemy.Database(engine, xa=xa), store.shard(1)
     db.run(shard, lambda _: None)
     sqlalchemy.event.listen(engine, "checkout", lambda driver, *_: (driver.begin(), driver.query(store.insert(1))))
     assert db.run(shard, lambda c: c.execute(sqlalchemy.text("SELECT 7")).scalar(), read_only=read_only) == 7
@@ -166,15 +276,24 @@ def test_a_transaction_that_a_listener_has_begun_is_committed_first(store, read_
     assert store.values() == [1]
 
 
+def test_the_snapshot_of_a_listener_does_not_hide_later_commits(store, xa):
+    engine = engine_for("pymysql", store.connect)
+    db, shard, read = weir.sqlalchemy.Database(engine, xa=xa), store.shard(1), f"SELECT count(*) FROM {store.table}"
+    db.run(shard, lambda _: None)
+    sqlalchemy.event.listen(engine, "checkout", lambda driver, *_: (driver.query(read), store.plain(store.insert(1))))
+    assert db.run(shard, lambda c: c.execute(sqlalchemy.text(read)).scalar()) == 1
+    engine.dispose()
+
+
 @pytest.mark.parametrize("read_only", [False, True])
 @pytest.mark.parametrize("level, seen", [("READ COMMITTED", 1), ("REPEATABLE READ", 0)])
-def test_a_transaction_has_the_isolation_level_of_its_session(store, read_only, level, seen):
+def test_a_transaction_has_the_isolation_level_of_its_session(store, xa, read_only, level, seen):
     def at_level():
         connection = store.connect()
         connection.query(f"SET SESSION TRANSACTION ISOLATION LEVEL {level}")
         return connection
 
-    store.db = weir.sql.Database(at_level)
+    store.db = weir.sql.Database(at_level, xa=xa)
     with store.db.transaction(store.shard(1), read_only) as cursor:
         cursor.execute(f"SELECT v FROM {store.table}")
         store.plain(store.insert(1))
@@ -183,14 +302,14 @@ def test_a_transaction_has_the_isolation_level_of_its_session(store, read_only, 
 
 @pytest.mark.parametrize("first, second", [(False, False), (False, True), (True, False), (True, True)])
 @pytest.mark.parametrize("autocommit", [False, True])
-def test_transactions_run_in_turn_unless_both_are_parallel(store, first, second, autocommit):
+def test_transactions_run_in_turn_unless_both_are_parallel(store, xa, first, second, autocommit):
     def count_rows(cursor):
         entered.set()
         return cursor.execute(f"SELECT v FROM {store.table}")
 
     shard, entered = store.shard(1), threading.Event()
     opener = partial(connect, "pymysql", store.address, autocommit)
-    one, other = (weir.sql.Database(opener, parallel=parallel) for parallel in (first, second))
+    one, other = (weir.sql.Database(opener, parallel=parallel, xa=xa) for parallel in (first, second))
     other.run(shard, lambda _: None)
     with closing(one), closing(other), ThreadPoolExecutor(1) as threads:
         with one.transaction(shard) as cursor:
@@ -202,27 +321,27 @@ def test_transactions_run_in_turn_unless_both_are_parallel(store, first, second,
         assert rows.result() == (0 if first and second else 1)
 
 
-def test_a_temporary_table_works_or_names_the_setting(store):
-    create = partial(store.db.run, store.shard(1), lambda cursor: cursor.execute("CREATE TEMPORARY TABLE s (v INT)"))
-    if store.plain("SHOW VARIABLES WHERE Variable_name = 'xa_detach_on_prepare' AND Value = 'ON'"):
+def test_a_temporary_table_works_or_names_the_setting(store, db, xa):
+    create = partial(db.run, store.shard(1), lambda cursor: cursor.execute("CREATE TEMPORARY TABLE s (v INT)"))
+    if xa and store.plain("SHOW VARIABLES WHERE Variable_name = 'xa_detach_on_prepare' AND Value = 'ON'"):
         pytest.raises(RolledBack, create).match("SHARD_STATEMENT_REFUSED.*xa_detach_on_prepare")
     else:
         assert create() == 0
 
 
-def test_the_server_ends_an_idle_transaction(store):
-    store.db = weir.sql.Database(store.connect, idle_timeout=2)
+def test_the_server_ends_an_idle_transaction(store, xa):
+    store.db = weir.sql.Database(store.connect, idle_timeout=2, xa=xa)
     with pytest.raises(weir.WeirError, match="SHARD_TX_IDLE"):
         store.db.run(store.shard(1), lambda cursor: (cursor.execute(store.insert(1)), time.sleep(3)))
     assert store.values() == []
 
 
-def losing_response(store, start):
-    """Returns a connection that fails after the server has run the first statement that begins so."""
+def losing_response(store, text):
+    """Returns a connection that fails after the server has run the first statement that contains the text."""
     class Failing(pymysql.Connection):
         def query(self, sql, unbuffered=False):
             result = super().query(sql, unbuffered)
-            if sql.startswith(start) and not store.lost:
+            if text in sql and not store.lost:
                 store.lost = self
                 raise pymysql.OperationalError(2013, "Lost connection")
             return result
@@ -232,12 +351,13 @@ def losing_response(store, start):
     return connection
 
 
-@pytest.mark.parametrize("start, outcome", [
-    ("XA START", [1]), ("SET @weir_timeout", [1]), ("XA END", [2]), ("XA COMMIT", None), ("SET @weir_locked", [1]),
+@pytest.mark.parametrize("xa, text, outcome", [
+    (False, "GET_LOCK", [1]), (False, "COMMIT", None), (False, "RELEASE_LOCK", [1]), (True, "XA START", [1]),
+    (True, "GET_LOCK", [1]), (True, "XA END", [2]), (True, "XA COMMIT", None), (True, "RELEASE_LOCK", [1]),
 ])
-def test_only_a_lost_commit_has_an_unknown_outcome(store, start, outcome):
+def test_only_a_lost_commit_has_an_unknown_outcome(store, xa, text, outcome):
     store.lost, values = None, iter((1, 2))
-    store.db = weir.sql.Database(partial(losing_response, store, start))
+    store.db = weir.sql.Database(partial(losing_response, store, text), xa=xa)
     write = partial(store.db.run, store.shard(1), lambda cursor: cursor.execute(store.insert(next(values))))
     if outcome:
         write()
@@ -249,7 +369,7 @@ def test_only_a_lost_commit_has_an_unknown_outcome(store, start, outcome):
 
 def test_a_session_gives_up_a_connection_that_may_still_have_the_settings_of_the_fence(store):
     store.lost = None
-    engine = engine_for("pymysql", partial(losing_response, store, "SET @weir_locked"))
+    engine = engine_for("pymysql", partial(losing_response, store, "RELEASE_LOCK"))
     with pytest.raises(pymysql.InterfaceError), weir.sqlalchemy.Database(engine).session(store.shard(1)) as session:
         for value in (1, 2):
             session.execute(sqlalchemy.text(store.insert(value)))

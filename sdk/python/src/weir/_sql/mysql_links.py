@@ -1,0 +1,170 @@
+"""The fenced transactions of MySQL and MariaDB, on a connection of PyMySQL.
+
+The server can end a transaction, and so release the owner row, while the session goes on. The invariant is that a
+statement or the commit is sent only if the server's transaction is still the one that has held the row. So the guard
+asks `refusal` before each statement, and passes each error to `note_error`.
+"""
+
+import math
+import secrets
+from contextlib import suppress
+from dataclasses import dataclass
+
+from weir._errors import WeirError, clip, describe
+from weir._sql import mysql_filter, statements as sql
+from weir._sql.dialects import MySQL
+from weir._sql.failures import RolledBack, read_only_server, rolled_back
+from weir._sql.sockets import has_input
+
+# Flags of the protocol, for a session's status and for a client's capabilities.
+IN_TRANSACTION, AUTOCOMMIT = 1, 2
+MULTI_STATEMENTS = 1 << 16
+
+
+@dataclass
+class Session:
+    """What the links of one connection share. The server's settings cannot change while it runs."""
+
+    shared: bool  # see Guard
+    has_settings: bool = False
+    survives_timeouts: bool = False
+    loses_xa: bool = False
+
+
+class PyMySQLLink(MySQL):
+    """Sends only the statements that cannot end a transaction except by failing."""
+
+    session: Session  # from the guard
+    ended: RolledBack | None = None  # says why the transaction may have been rolled back
+    _is_open = False
+
+    def refusal(self, text: str) -> RolledBack | None:
+        if word := mysql_filter.may_end(text, bool(self.connection.client_flag & MULTI_STATEMENTS)):
+            return RolledBack(
+                "SHARD_STATEMENT_REFUSED",
+                f"on MySQL, the statement that begins with {clip(word, 40)!r} could end the transaction unnoticed, so "
+                "it was not sent, and nothing is committed; run DDL outside the block, write DELETE in place of "
+                "TRUNCATE and SELECT in place of DO, set neither autocommit nor unique_checks, or pass xa=True to the "
+                "Database for CALL and other statements that do not commit",
+            )
+        return None
+
+    def note_error(self, error: Exception, state: str) -> None:
+        """A closed connection is left to the driver's errors, which allow a retry."""
+        if not self._is_open or self.ended or not self.connection.open:
+            return
+        if not mysql_filter.survives(error.args[0] if error.args else 0, state, self.session.survives_timeouts):
+            self.ended = rolled_back(f"the database has rolled back, or may have, after {clip(describe(error), 200)}")
+
+    def hold(self, idle: float) -> bool:
+        if self.is_dirty:  # a session's previous transaction has failed to leave, so the next statement must fail
+            self.connection.close()
+        self.is_dirty = True
+        session = self.session
+        if not session.has_settings:
+            (rolls_back, loses_xa), = self.query(sql.MYSQL_SETTINGS)
+            session.survives_timeouts, session.loses_xa = not int(rolls_back), bool(int(loses_xa))
+            session.has_settings = True
+        self._values["locking"] = "LOCK IN SHARE MODE" if self.owner.parallel else "FOR UPDATE"
+        self._values["idle"] = str(math.ceil(idle) or "@@wait_timeout")
+        held = self._begin()
+        self._is_open = True  # after an error above, the state is unknown, and the connection is discarded
+        return held
+
+    def _begin(self) -> bool:
+        """The hold reports its result through the session's status, which saves the round trip of a query.
+
+        If it fails, it turns autocommit on. That also releases the row, which InnoDB locks even for another token.
+        """
+        if self.read_only:
+            self.execute("START TRANSACTION READ ONLY")
+            return True
+        # PyMySQL does not know whether a query of a pool's listener has begun a transaction, with an older snapshot.
+        if self.session.shared or self.connection.get_autocommit():
+            self.execute("START TRANSACTION")
+        self.execute(f"{sql.MYSQL_ENTER} {sql.MYSQL_HOLD}")
+        if self.connection.server_status & (IN_TRANSACTION | AUTOCOMMIT) == IN_TRANSACTION:
+            return True
+        if self.query("SELECT ${read_only}")[0][0]:
+            raise read_only_server()
+        return False
+
+    def _verify(self) -> bool:
+        """Input is an unread result, or the end of the session. A COMMIT that met it would have an unknown outcome."""
+        is_idle = self.connection.open and not self._has_unread_result() and not has_input(self.connection._sock.fileno)
+        if not is_idle:
+            self.execute("DO 0")
+        if self.ended:
+            raise self.ended
+        return True
+
+    def _has_unread_result(self) -> bool:
+        result = self.connection._result
+        return bool(result and (result.unbuffered_active or result.has_next))
+
+    def commit(self) -> None:
+        self._finish(sql.MYSQL_COMMIT)
+
+    def rollback(self) -> None:
+        if self._is_open:
+            self._is_open, self.ended = False, None
+            self._roll_back()
+
+    def _roll_back(self) -> None:
+        self._finish(sql.MYSQL_ROLLBACK)
+
+    def _finish(self, statement: str) -> None:
+        self.execute(statement)
+        self._is_open = False
+        with suppress(Exception):  # the outcome is settled, and a dirty connection is discarded
+            if not self.read_only:
+                self.execute(sql.MYSQL_LEAVE)
+            self.is_dirty = False
+
+
+class XALink(PyMySQLLink):
+    """Runs an XA transaction, which only a statement with its random id can end, so procedures are safe too."""
+
+    def refusal(self, text: str) -> RolledBack | None:
+        return None
+
+    def _begin(self) -> bool:
+        if self.session.loses_xa:  # see CheckXA in Go
+            raise WeirError(
+                "SHARD_CONNECTION_UNSUPPORTED",
+                "MariaDB with a binary log can take back a committed XA transaction when it crashes; remove xa=True, "
+                "and replace each CALL with the procedure's statements or with a stored function",
+            )
+        self._values["xid"] = f"'weir-{secrets.token_hex(16)}'"  # it must be unique in the whole server
+        try:
+            self._start()
+        except Exception as error:
+            if error.args[:1] not in ((1400,), (1568,)):
+                raise
+            self.connection.commit()  # a pool's listener has begun a transaction, which BEGIN would commit too
+            self._start()
+        if self.read_only:
+            return True
+        self.execute(f"{sql.MYSQL_ENTER} {sql.MYSQL_HOLD_IN_XA}")
+        (held, read_only), = self.query(sql.MYSQL_HELD_IN_XA)
+        if read_only:  # the lock can succeed there
+            raise read_only_server()
+        return bool(held)
+
+    def _start(self) -> None:
+        if self.read_only:
+            self.execute("SET TRANSACTION READ ONLY")
+        self.execute("XA START ${xid}")
+
+    def _verify(self) -> bool:
+        """Only this statement tells of a rollback that a procedure hides. MariaDB would still accept the commit."""
+        self.execute("XA END ${xid}")
+        return True
+
+    def commit(self) -> None:
+        self._finish("XA COMMIT ${xid} ONE PHASE")
+
+    def _roll_back(self) -> None:
+        with suppress(Exception):  # it has been sent before, or the server has rolled back
+            self._verify()
+        self._finish("XA ROLLBACK ${xid}")
