@@ -64,7 +64,11 @@ func Start(ctx context.Context, kind Kind) (*Server, error) {
 
 // StartWith is [Start] with options.
 func StartWith(ctx context.Context, kind Kind, options Options) (*Server, error) {
-	return startWithRetries(ctx, Server{Kind: kind, options: &options}, parent())
+	dir := parent()
+	if options.Crashable && kind == MariaDB { // in /dev/shm it maps its redo log, so that even unwritten records would survive
+		dir = os.TempDir()
+	}
+	return startWithRetries(ctx, Server{Kind: kind, options: &options}, dir)
 }
 
 // StartDurable is [Start] for benchmarks. The server keeps its data under dir, which its account must be able to enter, and has
