@@ -11,7 +11,8 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// groupBarrierLog has two groups whose barriers and watermarks meet every other command of groups.
+// groupBarrierLog has two groups whose barriers and watermarks meet every other command of groups. The digests of level 8 use it, so it
+// must keep making the same picks in the same order.
 func groupBarrierLog(seed uint64, level uint32) []fsm.Entry {
 	l := newLevel5Log(seed, level, level)
 	r := l.level4Log

@@ -7,7 +7,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// level5Log records a random log for the digests of levels 5 to 7, so its methods must keep making the same picks in the same order.
+// level5Log records a random log for the digests of levels 5 to 8, so its methods must keep making the same picks in the same order.
 // The commands of groups are in this file. Crashes and the ids of tables need long sequences of matching commands, which a
 // mixed log would hardly ever have, and so each has a generator of its own.
 type level5Log struct {
@@ -44,6 +44,9 @@ func (l *level5Log) upgradeTo(level uint32) {
 	}
 	if level >= fsm.Level7 {
 		l.tryLevel7()
+	}
+	if level >= fsm.Level8 {
+		l.tryLevel8()
 	}
 	l.level = level
 	var announcements []fsm.Command

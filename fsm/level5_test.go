@@ -67,6 +67,7 @@ func requireReplays(t *testing.T, level uint32, cases []replayCase) {
 					noteLevel5States(s, note)
 					noteLevel6States(s, note)
 					noteLevel7States(s, note)
+					noteLevel8States(s, note)
 				}
 				require.Equal(t, level, s.Meta().Level)
 				require.NoError(t, logcodec.WriteSnapshot(sum, s.View()))

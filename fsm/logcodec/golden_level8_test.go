@@ -12,6 +12,8 @@ import (
 	"github.com/weir-project/weir/fsm/logcodec"
 )
 
+// The bytes in this file are those of release 0.7.0. A mismatch means that stored logs or snapshots would be read differently.
+
 // Pins the encoding of the commands and fields that level 8 adds for the barriers of groups.
 func TestGoldenEntriesOfGroupBarriers(t *testing.T) {
 	key, pairs := fsm.BarrierKey{Changefeed: 1, Run: 2, At: fsm.Position{TS: 3, Stage: fsm.StageDDL}}, []fsm.Pair{{Dispatcher: 4, Epoch: 5}}
@@ -117,5 +119,26 @@ func TestGoldenFieldsOfParkingAndTolerance(t *testing.T) {
 		"resume-group 0201330d03080000000000000167000107",
 		"changefeeds 0208746f6c6572616e7401000001000000021200000000000000000000001206676f6c64656e" +
 			"0000000000000000000000000000000200000000000000000000000000000000000000000000000000000105",
+	}, got)
+}
+
+// Pins the encoding of a shard's notes, in its final report and in its row.
+func TestGoldenNotes(t *testing.T) {
+	l := &levelLog{t: t, level: fsm.Level8, state: goldenState(t)}
+	l.apply(fsm.Level1, &fsm.AnnounceServer{Server: "s1", Address: "127.0.0.1:1", HighestLevel: fsm.Level8})
+	l.apply(fsm.Level1, &fsm.SetFeatureLevel{Level: fsm.Level8})
+	l.apply(fsm.Level4, &fsm.CreateGroup{Name: "g", Count: 1})
+	l.reportShard("g", "0", l.joinResizable("g", "w1", 0), fsm.PlacementReport{What: fsm.ReportStopped, Reason: "HANDLER_FAILED", Notes: "0a=1.0.7"})
+	entry, err := logcodec.AppendEntry(nil, l.entries[len(l.entries)-1].Proposals)
+	require.NoError(t, err)
+	got := []string{hex.EncodeToString(entry)}
+	for section, raw := range l.state.View().Rows() {
+		if bytes.Contains(raw, []byte("0a=1.0.7")) {
+			got = append(got, section.String()+" "+hex.EncodeToString(raw))
+		}
+	}
+	require.Equal(t, []string{
+		"020113450101037232310080a0abfef96206676f6c64656e04672f773182808080800a010889808080800a00000002000e48414e444c45525f4641494c4544000830613d312e302e37",
+		"tables 0a0200013000001200000000000000000000000000000000000000000000000000000830613d312e302e37",
 	}, got)
 }
