@@ -23,7 +23,7 @@ var release string //nolint:gochecknoglobals // the linker can set only a variab
 var pseudoVersion = regexp.MustCompile(`[-.]\d{14}-([0-9a-f]{12})(\+dirty)?$`)
 
 // String returns the version of the package, else the Git tag that was built, else the number of the source tree. That number
-// is followed by the commit if the go command has recorded one, as in v0.7.0-dev+0123456789ab.
+// is followed by the commit if the go command has recorded one, as in v0.8.0-dev+0123456789ab.
 func String() string {
 	module := ""
 	if info, ok := debug.ReadBuildInfo(); ok {

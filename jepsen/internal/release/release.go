@@ -34,6 +34,7 @@ var All = []Release{
 	{Version: "0.4.0", Commit: "d29b089e", Level: 5, EnvBinary: "WEIR_RELEASE_BINARY_0_4_0"},
 	{Version: "0.5.0", Commit: "9bb67f25", Level: 6, EnvBinary: "WEIR_RELEASE_BINARY_0_5_0"},
 	{Version: "0.6.0", Commit: "3a19cf93", Level: 7, EnvBinary: "WEIR_RELEASE_BINARY_0_6_0"},
+	{Version: "0.7.0", Commit: "460c4bd4", Level: 8, EnvBinary: "WEIR_RELEASE_BINARY_0_7_0"},
 }
 
 // First is the oldest release. It supports only feature level 1 and wal2json, and has no TLS.
@@ -102,7 +103,7 @@ func (r Release) Build(ctx context.Context) (string, error) {
 
 // BuildProgram builds a program of the working tree against the release's libraries. It copies dir, which is relative to the
 // repository's root, into the release's source tree, and compiles the main package pkg there. Nothing is cached.
-// A build tag such as release0.5.0 lets the program adapt to what those libraries lack.
+// A build tag such as release0.7.0 lets the program adapt to what those libraries lack.
 func (r Release) BuildProgram(ctx context.Context, dir, pkg, binary string) error {
 	root, err := r.repository(ctx)
 	if err != nil {

@@ -51,7 +51,10 @@ func (g *group) requireReleasedCursors() {
 	}
 	if db, installed := g.pools[postgresSink().name]; installed {
 		const functions = `SELECT string_agg(oid::regprocedure::text, ' ' ORDER BY proname) FROM pg_proc WHERE proname LIKE 'weir\_shard%'`
-		want := "weir_shard_exclude() weir_shard_hold(text,text,bigint,text)"
+		want := "weir_shard_exclude()"
+		if g.level <= originLevel { // later releases no longer install version 1
+			want += " weir_shard_hold(text,text,bigint,text)"
+		}
 		if g.level >= originLevel {
 			want += " weir_shard_hold_v2(text,text,bigint,text)"
 		}

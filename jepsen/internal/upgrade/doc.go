@@ -24,6 +24,8 @@
 //
 // From release 0.6.0 on, the cursors have origins, which the cluster has recorded, and a user has parked one shard.
 //
+// From release 0.7.0 on, the resized groups have a completed barrier with its arrivals, and a tolerance for failing shards.
+//
 // The archives in testdata/pgoutput hold a cluster that was killed while it replicated from PostgreSQL to PostgreSQL:
 //
 //	s1.data to s4.data, n1.data   three founding servers, a joined server and the agent

@@ -86,6 +86,8 @@ func (g *group) startResizedGroups(from release.Release, goWorker string) []*pro
 	g.addEvents(archivedCount / 2)
 	g.verifyEvents()
 	g.requireReleasedCursors()
+	g.eachResized("barrier", archivedBarrier)
+	g.eachResized("update", "--max-failing-shards", fmt.Sprint(archivedTolerance))
 	for name, db := range g.pools {
 		revoked := "SELECT count(*) FROM weir_shard_fence WHERE table_name LIKE '%:2/%' AND claim = 1"
 		require.Equal(t, "2", value(t, db, revoked), name)

@@ -29,6 +29,11 @@ const (
 	// keyCount is the number of rows in key_writes. Every count that the tests use divides it.
 	keyCount = 24
 
+	// barrierLevel is the feature level of the first release whose groups have barriers and a tolerance for failing shards.
+	barrierLevel      = 8
+	archivedBarrier   = "archived"
+	archivedTolerance = 3
+
 	pythonWorker = shardworker.Dir + "/worker.py"
 	// The shards with even numbers are pinned to evenWorker, and the others to oddWorker. In the release, the first was written
 	// in Go and the second in Python.
@@ -95,6 +100,21 @@ func (g *group) verifyResized(count int) {
 			}
 		})
 		require.Equal(g.c.t, "0", value(g.c.t, db, "SELECT sum(stale) FROM key_writes"), name)
+	}
+}
+
+// verifyBarriers checks the barrier that each group has completed with the release, and its tolerance. No worker needs to run.
+func (g *group) verifyBarriers() {
+	t, api := g.c.t, weirv1.NewGroupsClient(g.c.api)
+	for name := range g.pools {
+		name = shardworker.ResizedPrefix + name
+		found, err := api.GetGroupBarrier(t.Context(), &weirv1.GetGroupBarrierRequest{Group: name, Name: archivedBarrier})
+		require.NoError(t, err)
+		require.Equal(t, weirv1.GroupBarrierState_GROUP_BARRIER_STATE_COMPLETED, found.GetBarrier().GetState())
+		require.Len(t, found.GetBarrier().GetArrivals(), archivedCount)
+		group, err := api.GetGroup(t.Context(), &weirv1.GetGroupRequest{Name: name})
+		require.NoError(t, err)
+		require.EqualValues(t, archivedTolerance, group.GetGroup().GetMaxFailingShards())
 	}
 }
 

@@ -74,6 +74,9 @@ func continueFrom(t *testing.T, binary, fixture string) {
 		defer g.startWorker()()
 		g.verify()
 	}
+	if m.Level >= barrierLevel {
+		g.verifyBarriers()
+	}
 	if m.Level >= resizeLevel { // each language takes over the rows that the other has written
 		defer g.startResizedPython(evenWorker, archivedCount)()
 		defer g.startResizedGo(oddWorker, archivedCount)()

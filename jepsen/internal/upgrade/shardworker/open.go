@@ -1,5 +1,3 @@
-//go:build !release0.5.0
-
 package shardworker
 
 import (

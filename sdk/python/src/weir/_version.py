@@ -1,3 +1,3 @@
 """The version of the package, which is that of the Weir release that it belongs to."""
 
-VERSION = "0.7.0.dev0"
+VERSION = "0.8.0.dev0"
