@@ -52,9 +52,8 @@ type metadata struct {
 }
 
 var (
-	errNotFound  = errors.New("not found")
-	errForbidden = errors.New("forbidden")
-	errConflict  = errors.New("changed by another process")
+	errNotFound = errors.New("not found")
+	errConflict = errors.New("changed by another process")
 )
 
 // collection returns the path of the objects of one kind, such as "secrets".
@@ -103,9 +102,6 @@ func (a *API) call(ctx context.Context, method, path string, in, out any) error 
 	case response.StatusCode/100 != 2:
 		var status struct{ Message string }
 		_ = json.NewDecoder(io.LimitReader(response.Body, 1<<16)).Decode(&status) // the code says enough without it
-		if response.StatusCode == http.StatusForbidden {
-			return fmt.Errorf("%s %s: %w: %s", method, path, errForbidden, status.Message)
-		}
 		return fmt.Errorf("%s %s: %s: %s", method, path, response.Status, status.Message)
 	case out == nil:
 		return nil

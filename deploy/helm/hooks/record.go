@@ -6,8 +6,7 @@ import (
 	"strings"
 )
 
-// The keys of the record. After a rollback, the hooks of release 0.4.0 read and write the first four and the settings, so those
-// must keep their meaning.
+// The keys of the record. One that release 0.4.0 has stored has only the first four and the settings.
 const (
 	// serversKey lists every server that may be a member, including those that are joining or leaving.
 	serversKey = "servers"

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"slices"
 	"time"
-
-	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // If a hook of a rollback fails or times out, Helm leaves the release in the state pending-rollback, and refuses every later
@@ -16,9 +14,6 @@ import (
 // ConfigMap that is a hook of every event except a rollback.
 func (r *Release) isRollback(ctx context.Context) (bool, error) {
 	marker, err := load[string](ctx, r.API, "configmaps", r.Namespace, r.Name+"-hook")
-	if errors.Is(err, errForbidden) && r.Revision == "" { // the hooks of release 0.4.0 lack several permissions, and this is needed first
-		return false, rejected("CHART_TOO_OLD", advice.With("the chart is older than the image", "upgrade with the chart of the image's release"))
-	}
 	if err != nil {
 		return false, err
 	}

@@ -157,7 +157,6 @@ var catalog = []section{
 		{"CHART_ROLLBACK_INCOMPLETE", "A rollback could not make the cluster match its values.", "[Complete it](operate/kubernetes.md#roll-back)."},
 		{"CHART_SUPERSEDED", "A hook has stopped, because another upgrade or rollback has begun.", "Follow the hooks of that one."},
 		{"CHART_HOOKS_SKIPPED", "The chart's objects were applied, but its hooks have not accepted them.", "Deploy again with hooks enabled."},
-		{"CHART_TOO_OLD", "The chart is older than its image.", "Use the chart of the image's release."},
 		{"CHART_TRUST_INVALID", "The chart's bundle of trusted CAs is missing, or lacks the CA in use.", "Correct the ConfigMap that `tls.trustBundle` names."},
 		{"CHART_CA_MISSING", "The Secret with the chart's CA has been deleted.", "Restore it."},
 		{"BACKUP_INVALID", "The file is damaged or not a backup.", "Use another copy."},
@@ -647,7 +646,7 @@ var catalog = []section{
 		},
 		{
 			"SHARD_TABLE_REPLACED",
-			"One of Weir's tables has vanished beside a running shard, as in a [restore](shards/sql-administration.md#restore-move-or-fail-over). " +
+			"One of Weir's tables has vanished since the shard last used it, as in a [restore](shards/sql-administration.md#restore-move-or-fail-over). " +
 				"The shard is parked.",
 			"Once the database is complete again, run `weir group resume --failed`.",
 		},

@@ -35,11 +35,9 @@ func TestAnUpgradeRepairsTheFounderOfRelease040(t *testing.T) {
 	const oldChart = ` weir "$WORK/weir-0.4.0.tgz" -n old `
 	sh(t, "helm install"+oldChart+"--create-namespace --set 'image=registry.example.com/weir:0.4.0,servers={s1}'")
 	sh(t, "helm upgrade"+oldChart+"--reuse-values --set 'servers={s1,s2,s3}'")
-	fails(t, "helm upgrade"+oldChart+"--reuse-values --set image=$IMAGE", "CHART_TOO_OLD")
 	fails(t, n.upgrade("servers={s1,s2,s3}"), "unknown flag --chart-revision")
 	sh(t, n.upgrade("servers={s1,s2,s3}")+" --set image=$IMAGE")
 
-	sh(t, "helm rollback weir 2 -n old")
 	n.deleteVolume(t, "s1")
 	await(t, n.kubectl("logs weir-server-s1-0 | grep SERVER_EXISTS"))
 	sh(t, n.upgrade("servers={s2,s3,s4}")+" --set image=$IMAGE")
