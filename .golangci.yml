@@ -208,7 +208,7 @@ linters:
           msg: take a clock or a ticker as a dependency
         - pattern: '^(fmt\.Print.*|print|println)$'
           msg: log through hclog
-        - pattern: '^fsm\.Level[1-6]$'
+        - pattern: '^fsm\.Level[1-7]$'
           msg: only fsm replays the levels below MinLevel
 
     funlen:

@@ -112,7 +112,7 @@ type BarrierReport struct {
 	// Spec is set for a changefeed's BarrierReportWaiting.
 	Spec BarrierSpec
 	// Name is set for BarrierReportFound, which has one pair and no key. Values has the value of each pair, for the
-	// BarrierReportWaiting of shards. Neither must be proposed below [Level8].
+	// BarrierReportWaiting of shards.
 	Name   string
 	Values []string
 }

@@ -131,8 +131,7 @@ type RegisterNode struct {
 	Receipts bool
 	// FailsafeMS is how long after the end of its lease the worker may continue fenced work.
 	FailsafeMS uint32
-	// Barriers must not be proposed below [Level8].
-	Barriers BarrierSupport
+	Barriers   BarrierSupport
 }
 
 // PlacementPosition is a placement and the position it reached.
@@ -355,8 +354,7 @@ type PlacementReport struct {
 	Fatal  bool
 	Reason string // stable reason code of a failure, empty for none
 	Detail string // human-readable message
-	// Notes must not be proposed below [Level8].
-	Notes Notes
+	Notes  Notes
 }
 
 // ReportPlacements carries a batch of placement reports from one node.

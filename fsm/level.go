@@ -22,12 +22,14 @@ const (
 	// Level7 records which cursors each shard has used, and lets a user park a shard.
 	Level7 = 7
 	// Level8 deletes the text of workers that earlier releases have stored, and stops changefeeds without a pattern from taking new tables.
-	// It gives groups barriers, a watermark and a tolerance for failing shards, and separates parking from pausing. It is not released yet.
+	// It gives groups barriers, a watermark and a tolerance for failing shards, and separates parking from pausing.
 	Level8 = 8
+	// Level9 records the notes of a shard while it runs, and keeps them through a split or a merge. It is not released yet.
+	Level9 = 9
 	// MinLevel is the lowest level at which a cluster serves requests. Lower levels are only replayed.
-	MinLevel = Level7
-	// HighestLevel is the highest level that this version understands. Release 0.6.0 froze level 7: changes to Apply go into level 8.
-	HighestLevel = Level8
+	MinLevel = Level8
+	// HighestLevel is the highest level that this version understands. Release 0.7.0 froze level 8: changes to Apply go into level 9.
+	HighestLevel = Level9
 )
 
 // RequireLevel returns a FEATURE_LEVEL rejection unless the level is in force. Check it before proposing a command that a level

@@ -145,9 +145,6 @@ func prepareResponse(view *fsm.View, inc fsm.Incarnation, m *session.BarrierRepo
 	resp := &pendingResponse{seq: m.Seq, index: view.Meta().Index}
 	for i := range m.Reports {
 		rep := &m.Reports[i]
-		if view.Meta().Level < fsm.Level8 && (rep.Name != "" || len(rep.Values) > 0) { // an older server could not decode them
-			rep.Name, rep.Values = "", nil
-		}
 		if rep.All {
 			result, decided := proposal.final(view.BarrierAnswerAll(inc, rep))
 			resp.results = append(resp.results, result)

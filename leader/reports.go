@@ -103,9 +103,6 @@ func (r *leaderTerm) processReports(ctx context.Context, k *nodeSession, batch [
 			// on the same node again.
 			k.peer.leaving.Store(true)
 		}
-		if view.Meta().Level < fsm.Level8 { // an older server could not decode them
-			rep.Notes = ""
-		}
 		result := view.ReportAnswer(k.inc, rep)
 		if result == fsm.ReportCounted {
 			effective = append(effective, *rep)

@@ -112,9 +112,6 @@ func (r *leaderTerm) checkpointCommands(view *fsm.View, only []fsm.ChangefeedID,
 	var commands []fsm.Command
 	now, holders := r.cfg.Clock.Now(), make(map[fsm.ChangefeedID]holderRecord)
 	for feed := range view.ChangefeedsAndGroups() {
-		if feed.IsGroup() && view.Meta().Level < fsm.Level8 {
-			continue
-		}
 		if feed.Status == fsm.ChangefeedIsRemoving || feed.Status == fsm.ChangefeedIsCreating || (!all && !slices.Contains(only, feed.ID)) {
 			continue
 		}

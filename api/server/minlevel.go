@@ -30,12 +30,10 @@ func (s *Server) fromMinLevel(handler grpc.UnaryHandler) grpc.UnaryHandler {
 // servesAnyLevel reports whether a request is one with which servers watch each other and announce their versions, or with which an
 // operator steers their upgrade.
 func servesAnyLevel(req any) bool {
-	switch r := req.(type) {
+	switch req.(type) {
 	case *weirv1.AnnounceServerRequest, *weirv1.GetServerStatusRequest, *weirv1.HashAtRequest, *weirv1.ListMembersRequest,
 		*weirv1.TransferLeadershipRequest:
 		return true
-	case *weirv1.JoinRequest:
-		return r.GetMember() // a server of the previous release announces itself like this
 	default:
 		return false
 	}

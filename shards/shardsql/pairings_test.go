@@ -41,12 +41,12 @@ func (on target) pythonDriver() string {
 // pairReleases lets the previous release take over from both languages, and the other way round. Its Python package stands for that
 // release, whose Go packages send the same statements. A database may also still have the functions that release 0.5.0 has installed.
 func pairReleases(t *testing.T, list ...target) {
-	current, python050, python060 := newPythonPackage(t, repository), releasedPythonPackage(t, "0.5.0"), releasedPythonPackage(t, "0.6.0")
+	current, python050, python070 := newPythonPackage(t, repository), releasedPythonPackage(t, "0.5.0"), releasedPythonPackage(t, "0.7.0")
 	for _, on := range list {
-		previous, installer := python060.client(on.pythonDriver(), "cursor"), python050.client(on.pythonDriver(), "cursor")
+		previous, installer := python070.client(on.pythonDriver(), "cursor"), python050.client(on.pythonDriver(), "cursor")
 		storedFunctions := fenceCase{name: "over the functions of 0.5.0", where: setup.isPostgres, installer: &installer}
 		for _, own := range []client{standard, current.client(on.pythonDriver(), "cursor")} {
-			pair(t, setup{on, own}, []fenceCase{{name: "from 0.6.0", stale: &previous}, {name: "by 0.6.0", successor: &previous}, storedFunctions})
+			pair(t, setup{on, own}, []fenceCase{{name: "from 0.7.0", stale: &previous}, {name: "by 0.7.0", successor: &previous}, storedFunctions})
 			pair(t, setup{on.withoutDDL(), own}, []fenceCase{storedFunctions}) // so the functions are not upgraded
 		}
 	}

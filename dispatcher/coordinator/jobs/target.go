@@ -88,7 +88,7 @@ func (m *Manager) tryUpdate(view *fsm.View, name string) fsm.Verdict {
 // preflightOf returns what a check of the named changefeed, which need not exist, has to know of the state.
 func (m *Manager) preflightOf(view *fsm.View, name string) *weirv1.Preflight {
 	feed, exists := view.Changefeed(name)
-	if isNew := !exists || feed.Status == fsm.ChangefeedIsCreating; isNew && view.RequireLevel(fsm.Level8).OK() {
+	if !exists || feed.Status == fsm.ChangefeedIsCreating {
 		feed.Scope.Include = fsm.NoPattern // unless the request asks for more
 	}
 	facts := &weirv1.Preflight{Agents: m.countAgents(view), Dispatchers: countDispatchers(view, feed), Others: otherChangefeeds(view, name)}

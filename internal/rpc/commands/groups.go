@@ -1,23 +1,21 @@
 package commands
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/rpc/apierror"
 )
 
 // groupCommandOf is [Of] for the requests about groups. It passes any other request on to nodeCommandOf.
 func groupCommandOf(view *fsm.View, req Request) (fsm.Command, error) {
 	switch r := req.(type) {
 	case *weirv1.CreateGroupRequest:
-		return createGroup(view, r)
+		return createGroup(r)
 	case *weirv1.UpdateGroupRequest:
 		return updateGroup(view, r)
 	case *weirv1.ChangeShardsRequest:
-		return &fsm.ChangeShards{Group: r.GetGroup(), Add: r.GetAdd(), Remove: r.GetRemove(), Park: r.GetPark(), SeenIndex: seenIndex(view, r)}, nil
+		return &fsm.ChangeShards{Group: r.GetGroup(), Add: r.GetAdd(), Remove: r.GetRemove(), Park: r.GetPark(), SeenIndex: r.GetSeenIndex()}, nil
 	case *weirv1.ResizeGroupRequest:
 		auto := r.GetAutoResize()
 		return &fsm.ResizeGroup{Name: r.GetName(), Count: r.GetCount(), Auto: fsm.AutoResize{
@@ -30,10 +28,9 @@ func groupCommandOf(view *fsm.View, req Request) (fsm.Command, error) {
 		}
 		return reshard, nil
 	case *weirv1.PauseGroupRequest:
-		return &fsm.PauseGroup{Name: r.GetName(), SeenIndex: seenIndex(view, r)}, nil
+		return &fsm.PauseGroup{Name: r.GetName(), SeenIndex: r.GetSeenIndex()}, nil
 	case *weirv1.ResumeGroupRequest:
-		resume := &fsm.ResumeGroup{Name: r.GetName(), Shards: r.GetShards(), Failed: r.GetFailed(), SeenIndex: seenIndex(view, r)}
-		return resume, checkLevel8(view, resume.Failed)
+		return &fsm.ResumeGroup{Name: r.GetName(), Shards: r.GetShards(), Failed: r.GetFailed(), SeenIndex: r.GetSeenIndex()}, nil
 	case *weirv1.RemoveGroupRequest:
 		return &fsm.RemoveGroup{Name: r.GetName()}, nil
 	case *weirv1.RequestBarrierRequest:
@@ -45,22 +42,6 @@ func groupCommandOf(view *fsm.View, req Request) (fsm.Command, error) {
 	}
 }
 
-// checkLevel8 rejects a command that uses a field which an older server could not decode.
-func checkLevel8(view *fsm.View, usesField bool) error {
-	if v := view.RequireLevel(fsm.Level8); usesField && !v.OK() {
-		return &apierror.RejectedError{Verdict: v}
-	}
-	return nil
-}
-
-// seenIndex omits the index below level 8. The console always sends one, and must keep working during an upgrade.
-func seenIndex(view *fsm.View, req interface{ GetSeenIndex() uint64 }) uint64 {
-	if !view.RequireLevel(fsm.Level8).OK() {
-		return 0
-	}
-	return req.GetSeenIndex()
-}
-
 func toleranceOf(maxFailing *uint32) fsm.Tolerance {
 	if maxFailing == nil {
 		return fsm.Tolerance{}
@@ -68,13 +49,12 @@ func toleranceOf(maxFailing *uint32) fsm.Tolerance {
 	return fsm.Tolerance{Set: true, Shards: *maxFailing}
 }
 
-func createGroup(view *fsm.View, req *weirv1.CreateGroupRequest) (fsm.Command, error) {
+func createGroup(req *weirv1.CreateGroupRequest) (fsm.Command, error) {
 	rules, err := placementRules("placement", req.GetPlacement())
-	create := &fsm.CreateGroup{
+	return &fsm.CreateGroup{
 		Name: req.GetName(), Count: req.GetCount(), Shards: req.GetShards(), MaxPerWorker: req.GetMaxShardsPerWorker(), Placement: rules,
 		Protected: req.GetProtected(), Tolerance: toleranceOf(req.MaxFailingShards),
-	}
-	return create, cmp.Or(err, checkLevel8(view, create.Tolerance.Set))
+	}, err
 }
 
 // updateGroup keeps the settings that a request leaves alone, because the command replaces them all. A client of an earlier release
@@ -100,5 +80,5 @@ func updateGroup(view *fsm.View, req *weirv1.UpdateGroupRequest) (_ fsm.Command,
 	if len(rules) > 0 || len(named) == 0 {
 		update.Placement, err = mergedRules(group.Placement, "placement", req.GetPlacement(), rules)
 	}
-	return update, cmp.Or(err, checkLevel8(view, update.Tolerance.Set))
+	return update, err
 }

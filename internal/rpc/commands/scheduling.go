@@ -58,7 +58,7 @@ func placementRules(field string, r *weirv1.PlacementRules) (fsm.PlacementRules,
 	return fsm.PlacementRules{Require: required, SpreadBy: r.GetSpreadBy()}, nil
 }
 
-func registerNode(view *fsm.View, req *weirv1.RegisterRequest) (fsm.Command, error) {
+func registerNode(req *weirv1.RegisterRequest) (fsm.Command, error) {
 	command, err := nodewire.ToRegisterNode(req)
 	if err != nil {
 		return nil, apierror.Malformed("clock_class", err.Error())
@@ -68,8 +68,5 @@ func registerNode(view *fsm.View, req *weirv1.RegisterRequest) (fsm.Command, err
 		return nil, apierror.Invalid("labels", err)
 	}
 	command.Declared = fsm.NodeSettings{Labels: declared, Weight: req.GetWeight()}
-	if level := view.Meta().Level; level >= fsm.MinLevel && level < fsm.Level8 { // an older server could not decode it
-		command.Barriers = 0
-	}
 	return command, nil
 }

@@ -179,9 +179,8 @@ type Shard struct {
 	Parked     bool   `json:"parked"`
 	Reason     string `json:"reason"`
 	Detail     string `json:"detail"`
-	// Error repeats Detail, and only servers up to release 0.6.0 send an Output. Since and NextAttempt are in RFC 3339 format.
+	// Error repeats Detail. Since and NextAttempt are in RFC 3339 format.
 	Error        string `json:"error,omitempty"`
-	Output       string `json:"output,omitempty"`
 	Since        string `json:"since,omitempty"`
 	NextAttempt  string `json:"next_attempt,omitempty"`
 	PinnedNode   string `json:"pinned_node,omitempty"`
@@ -199,7 +198,7 @@ func ShardRow(s *weirv1.Shard) Shard {
 	return Shard{
 		Name: s.GetName(), Dispatcher: s.GetDispatcher(), Phase: Phase(s.GetPhase()), Node: s.GetNode(), Token: FencingToken(s.GetToken()),
 		Load: s.GetLoad(), Failures: s.GetFailures(), Parked: s.GetParked(), Reason: s.GetReason(), Detail: s.GetDetail(),
-		Working: s.GetWorking(), Error: s.GetError(), Output: s.GetOutput(), PinnedNode: s.GetPinnedNode(),
+		Working: s.GetWorking(), Error: s.GetError(), PinnedNode: s.GetPinnedNode(),
 		Since: EventTime(s.GetSinceUnixMs()), NextAttempt: EventTime(s.GetNextAttemptUnixMs()), Count: s.GetCount(),
 		Predecessors: s.GetPredecessors(), Cursors: s.GetCursors(), LagMS: s.LagMs,
 	}
