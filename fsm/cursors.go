@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -52,13 +53,17 @@ func isCursorWord(text string, limit int) bool {
 	return text != "" && len(text) <= limit && strings.Trim(text, allowed) == ""
 }
 
-// RecordCursors adds to the lists of shards. It ignores a dispatcher that is gone or is no shard.
+// RecordCursors adds to the lists of shards, and replaces their notes. It ignores a dispatcher that is gone or is no shard.
 type RecordCursors struct{ Shards []ShardCursors }
 
 // ShardCursors names cursors that a shard has used.
 type ShardCursors struct {
 	Dispatcher DispatcherID
 	Cursors    Cursors
+	// Notes counts only while the placement with this Epoch lasts, so that it cannot replace the notes of a final report. Neither
+	// field must be proposed below [Level9].
+	Epoch Epoch
+	Notes Notes
 }
 
 func (m *RecordCursors) apply(s *State, _ entryContext) Verdict {
@@ -70,7 +75,7 @@ func (m *RecordCursors) apply(s *State, _ entryContext) Verdict {
 	return accepted(Facts{})
 }
 
-// LacksCursors reports whether recording the cursors would change the state, once the feature level allows that.
+// LacksCursors reports whether recording the cursors and the notes would change the state.
 func (d *data) LacksCursors(used ShardCursors) bool {
 	_, changed := d.withCursors(used)
 	return changed
@@ -82,9 +87,12 @@ func (d *data) withCursors(used ShardCursors) (shard Table, changed bool) {
 	if group, _ := d.ChangefeedByID(shard.Changefeed); !group.IsGroup() {
 		return shard, false
 	}
-	before := shard.Cursors
-	shard.Cursors = before.With(used.Cursors)
-	return shard, shard.Cursors != before
+	cursors, notes := shard.Cursors, shard.Notes
+	shard.Cursors = cursors.With(used.Cursors)
+	if isOwner := row.Phase != Absent && row.Epoch == used.Epoch; isOwner && d.keepsNotesAcrossOwners() {
+		shard.Notes = cmp.Or(used.Notes.Storable(), notes)
+	}
+	return shard, shard.Cursors != cursors || shard.Notes != notes
 }
 
 // Kind implements [Command].
@@ -95,5 +103,11 @@ func (m *RecordCursors) Code(c *wire.Coder) {
 	wire.Slice(c, &m.Shards, func(c *wire.Coder, used *ShardCursors) {
 		wire.Uint(c, &used.Dispatcher)
 		wire.Str(c, &used.Cursors)
+	})
+	wire.Optional(c, func(c *wire.Coder) {
+		for i := range m.Shards {
+			wire.Uint(c, &m.Shards[i].Epoch)
+			wire.Str(c, &m.Shards[i].Notes)
+		}
 	})
 }

@@ -81,8 +81,9 @@ func (s *State) resumeShards(shards []Table) (unparked int) {
 		if t.IsParked() {
 			unparked++
 		}
-		if hasFailed := t.Crashes.Count > 0 || t.Notes != ""; hasFailed || t.IsParked() {
-			t.Parked, t.Crashes, t.Notes = Parking{}, ShardCrashes{}, ""
+		notes := s.notesAfterResume(&t)
+		if hasFailed := t.Crashes.Count > 0 || t.IsParked(); hasFailed || notes != t.Notes {
+			t.Parked, t.Crashes, t.Notes = Parking{}, ShardCrashes{}, notes
 			s.setTable(t)
 		}
 		for _, row := range s.dispatchersOfTable(t.ID) {

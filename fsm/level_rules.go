@@ -124,3 +124,9 @@ func (d *data) hasGroupBarriers() bool { return d.atLevel(Level8) }
 // Before, the end of a pause also unparked every shard, and no shard could be resumed during a pause. A fatal error replaced a user's
 // parking, and a user could not take over a shard that an error had parked.
 func (d *data) separatesParkingFromPause() bool { return d.atRecordedLevel(Level8) }
+
+// Level 9.
+
+// Before, only a final report set a shard's notes, and one without notes deleted them. So did a split, a merge, and a resume while
+// the shard had an owner.
+func (d *data) keepsNotesAcrossOwners() bool { return d.atRecordedLevel(Level9) }

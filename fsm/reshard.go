@@ -229,9 +229,13 @@ func (s *State) replaceShards(group *Changefeed, rows []Dispatcher, count uint32
 	old := s.keysOf(group, rows)
 	inherited, _ := s.pins.get(rows[0].ID)
 	var cursors Cursors
+	var notes Notes
 	for i, row := range rows {
 		t, _ := s.Table(row.Table)
 		cursors = t.Cursors.With(cursors)
+		if s.keepsNotesAcrossOwners() {
+			notes = notes.merged(t.Notes)
+		}
 		s.dropDispatcher(row)
 		s.dropTable(t)
 		if group.Resizing.Left > 0 && old[i].Count != count {
@@ -244,7 +248,7 @@ func (s *State) replaceShards(group *Changefeed, rows []Dispatcher, count uint32
 		s.meta.LastTable++
 		s.setTable(Table{
 			ID: s.meta.LastTable, Changefeed: group.ID, Name: decimal(child.Number), CreatedAt: x.index, Descent: heirs.descentOf(child.Number),
-			Cursors: cursors,
+			Cursors: cursors, Notes: notes,
 		})
 		made[i] = Dispatcher{ID: child.Dispatcher, Table: s.meta.LastTable, Phase: Absent, PhaseAt: x.index, PhaseMS: s.meta.TimeMS}
 		s.setDispatcher(made[i])

@@ -14,25 +14,30 @@ import (
 const (
 	// recordCursorsEvery also limits how often workers can cause a log entry this way.
 	recordCursorsEvery = 250 * time.Millisecond
-	// cursorsPerEntry keeps an entry below 512 KiB even if every list is full.
-	cursorsPerEntry = 256
+	// cursorsPerEntry keeps an entry below 512 KiB even if all lists and notes are full.
+	cursorsPerEntry = 192
 )
 
-// reportedCursors holds the cursors that workers have reported, until the state has them. A worker may not report them again in this
-// term, so they also wait here for the cluster's upgrade to level 7.
+// reportedCursors holds the cursors and the notes that workers have reported, until the state has them. A worker may not report them
+// again in this term.
 type reportedCursors struct {
 	mu      sync.Mutex
-	pending map[fsm.DispatcherID]fsm.Cursors
+	pending map[fsm.DispatcherID]fsm.ShardCursors
 }
 
 func (c *reportedCursors) add(view *fsm.View, inc fsm.Incarnation, updates []session.Progress) {
 	for i := range updates {
 		p := &updates[i]
-		if p.Cursors == "" || !view.IsCurrent(inc, session.Pair{Dispatcher: p.Dispatcher, Epoch: p.Epoch}) {
+		if (p.Cursors == "" && p.Notes == "") || !view.IsCurrent(inc, session.Pair{Dispatcher: p.Dispatcher, Epoch: p.Epoch}) {
 			continue
 		}
+		used := fsm.ShardCursors{Dispatcher: p.Dispatcher}
+		if view.Meta().Level >= fsm.Level9 { // an older server could not decode these
+			used.Epoch, used.Notes = p.Epoch, p.Notes
+		}
 		c.mu.Lock()
-		c.pending[p.Dispatcher] = c.pending[p.Dispatcher].With(p.Cursors)
+		used.Cursors = c.pending[p.Dispatcher].Cursors.With(p.Cursors)
+		c.pending[p.Dispatcher] = used
 		c.mu.Unlock()
 	}
 }
@@ -41,12 +46,10 @@ func (c *reportedCursors) add(view *fsm.View, inc fsm.Incarnation, updates []ses
 func (c *reportedCursors) due(view *fsm.View) (due []fsm.ShardCursors) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	maps.DeleteFunc(c.pending, func(id fsm.DispatcherID, cursors fsm.Cursors) bool {
-		return !view.LacksCursors(fsm.ShardCursors{Dispatcher: id, Cursors: cursors})
-	})
+	maps.DeleteFunc(c.pending, func(_ fsm.DispatcherID, used fsm.ShardCursors) bool { return !view.LacksCursors(used) })
 	ids := slices.Sorted(maps.Keys(c.pending))
 	for _, id := range ids[:min(len(ids), cursorsPerEntry)] {
-		due = append(due, fsm.ShardCursors{Dispatcher: id, Cursors: c.pending[id]})
+		due = append(due, c.pending[id])
 	}
 	return due
 }

@@ -77,7 +77,7 @@ func newLeaderTerm(cfg *Config, n *counters, declared *declarations, term uint64
 		checks: newCheckResults(), declarations: declared, logTime: logTime{began: now},
 		listening:     listening{timing: cfg.Timing, observed: now, resumed: now},
 		arrivals:      newArrivals(),
-		cursors:       reportedCursors{pending: make(map[fsm.DispatcherID]fsm.Cursors)},
+		cursors:       reportedCursors{pending: make(map[fsm.DispatcherID]fsm.ShardCursors)},
 		previousBegin: n.lastBegin.Swap(cfg.Viewer.View().Meta().BeganAt),
 	}, nil
 }

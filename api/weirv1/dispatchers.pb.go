@@ -390,7 +390,9 @@ type Progress struct {
 	// How long a shard's work has waited, as its application has last measured. It is apart from lag_ms, which also steers the scheduler.
 	ShardLagMs *uint64 `protobuf:"varint,20,opt,name=shard_lag_ms,json=shardLagMs,proto3,oneof" json:"shard_lag_ms,omitempty"`
 	// A transaction of a shard has been open for 4 s or more. The scheduler does not interrupt such a shard for an optimization.
-	LongWrite     bool `protobuf:"varint,21,opt,name=long_write,json=longWrite,proto3" json:"long_write,omitempty"`
+	LongWrite bool `protobuf:"varint,21,opt,name=long_write,json=longWrite,proto3" json:"long_write,omitempty"`
+	// What the shard's next owner gets as Work.notes if this one sends no final report. The leader ignores it below feature level 9.
+	Notes         string `protobuf:"bytes,22,opt,name=notes,proto3" json:"notes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -570,6 +572,13 @@ func (x *Progress) GetLongWrite() bool {
 		return x.LongWrite
 	}
 	return false
+}
+
+func (x *Progress) GetNotes() string {
+	if x != nil {
+		return x.Notes
+	}
+	return ""
 }
 
 // PlacementRecord is an ended placement in a dispatcher's ownership history.
@@ -1178,7 +1187,7 @@ const file_weir_v1_dispatchers_proto_rawDesc = "" +
 	"\vpinned_node\x18\x19 \x01(\tR\n" +
 	"pinnedNode\x12\x14\n" +
 	"\x05shard\x18\x1a \x01(\bR\x05shard\x12&\n" +
-	"\x0fload_per_second\x18\x1b \x01(\x04R\rloadPerSecond\"\xba\x05\n" +
+	"\x0fload_per_second\x18\x1b \x01(\x04R\rloadPerSecond\"\xd0\x05\n" +
 	"\bProgress\x12\x1e\n" +
 	"\n" +
 	"dispatcher\x18\x01 \x01(\x04R\n" +
@@ -1210,7 +1219,8 @@ const file_weir_v1_dispatchers_proto_rawDesc = "" +
 	"\fshard_lag_ms\x18\x14 \x01(\x04H\x00R\n" +
 	"shardLagMs\x88\x01\x01\x12\x1d\n" +
 	"\n" +
-	"long_write\x18\x15 \x01(\bR\tlongWriteB\x0f\n" +
+	"long_write\x18\x15 \x01(\bR\tlongWrite\x12\x14\n" +
+	"\x05notes\x18\x16 \x01(\tR\x05notesB\x0f\n" +
 	"\r_shard_lag_ms\"\xb4\x03\n" +
 	"\x0fPlacementRecord\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x14\n" +

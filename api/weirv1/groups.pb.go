@@ -766,7 +766,7 @@ type Shard struct {
 	Working bool `protobuf:"varint,11,opt,name=working,proto3" json:"working,omitempty"`
 	// The same as detail.
 	Error string `protobuf:"bytes,12,opt,name=error,proto3" json:"error,omitempty"`
-	// Always empty. Servers up to release 0.6.0 set it to the end of the standard error of a command of weir run.
+	// Always empty.
 	Output string `protobuf:"bytes,13,opt,name=output,proto3" json:"output,omitempty"`
 	// When the shard entered its phase, in Unix milliseconds; for display only.
 	SinceUnixMs int64 `protobuf:"varint,14,opt,name=since_unix_ms,json=sinceUnixMs,proto3" json:"since_unix_ms,omitempty"`
@@ -2171,7 +2171,7 @@ type ResumeGroupRequest struct {
 	Failed bool `protobuf:"varint,4,opt,name=failed,proto3" json:"failed,omitempty"`
 	// The log index of the state that the caller has seen: a ResponseHeader.index, or else Group.status_at or Shard.parked_at. The
 	// request is rejected with GROUP_CHANGED if it would resume a shard that was parked later or, without shards and failed, if the
-	// group's status has changed later. 0 checks nothing, and neither does a cluster below feature level 8.
+	// group's status has changed later. 0 checks nothing.
 	SeenIndex     uint64 `protobuf:"varint,5,opt,name=seen_index,json=seenIndex,proto3" json:"seen_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -1709,7 +1709,7 @@ type PlacementReport struct {
 	Parts *ErrorParts `protobuf:"bytes,6,opt,name=parts,proto3" json:"parts,omitempty"`
 	// With the reason FENCED: the newer token that the store has. It lets the leader notice that its state has gone back in time.
 	NewerToken uint64 `protobuf:"varint,7,opt,name=newer_token,json=newerToken,proto3" json:"newer_token,omitempty"`
-	// What the next owner of a failed shard should know: words of the form KEY=VALUE. See docs/reference/protocol.md.
+	// What the next owner of a shard should know: words of the form KEY=VALUE. See docs/reference/protocol.md.
 	Notes         string `protobuf:"bytes,8,opt,name=notes,proto3" json:"notes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2471,7 +2471,7 @@ type Work struct {
 	Predecessors string `protobuf:"bytes,21,opt,name=predecessors,proto3" json:"predecessors,omitempty"`
 	// The cursors that the shard or its predecessors have used, as up to 16 words of the form NAME=ORIGIN. See docs/reference/sql-cursor.md.
 	Cursors string `protobuf:"bytes,22,opt,name=cursors,proto3" json:"cursors,omitempty"`
-	// The notes in the final report of the shard's last owner, from feature level 8 on.
+	// The notes of the last owner of the shard, or of its predecessors. See docs/reference/protocol.md.
 	Notes string `protobuf:"bytes,23,opt,name=notes,proto3" json:"notes,omitempty"`
 	// The open barrier of a shard's group, if any. Its action is ARRIVE, FIND or HOLD.
 	Barrier       *BarrierOrder `protobuf:"bytes,24,opt,name=barrier,proto3" json:"barrier,omitempty"`

@@ -121,6 +121,8 @@ type Progress struct {
 	StaleSinceMS int64
 	// Cursors has those that a shard has opened, and that its start order has not listed.
 	Cursors fsm.Cursors
+	// Notes is what the shard's next owner gets if this one sends no final report.
+	Notes fsm.Notes
 	// ShardLagMS is how long a shard's work has waited, if HasShardLag is set. Unlike LagMS, it does not steer the scheduler.
 	ShardLagMS  uint64
 	HasShardLag bool

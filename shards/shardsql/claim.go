@@ -55,7 +55,7 @@ func (c *claim) complete(ctx context.Context, l *link) error {
 	owner := &sqlfence.Owner{
 		Shard: work.Shard, Modulus: uint64(work.ShardCount), Token: uint64(c.shard.Epoch()), Dialect: l.dialect(),
 		Cluster: c.shard.Incarnation().Cluster, Group: work.Group, Worker: string(c.shard.Worker().Name),
-		ForbidDDL: c.shard.Worker().ForbidDDL, Notes: c.shard.Notes(),
+		ForbidDDL: c.shard.Worker().ForbidDDL, Notes: c.shard,
 	}
 	type slotsKey struct{}
 	owner.Slots, _ = loadOrCreate(c.shard.Claims(), slotsKey{}, func() *sqlfence.Slots { return &sqlfence.Slots{} })

@@ -104,6 +104,69 @@ func TestARestoreBetweenTwoAttemptsParksTheShard(t *testing.T) {
 	}
 }
 
+// rebuild gives Weir's tables new files, and keeps their rows.
+func (r *rig) rebuild() {
+	if !r.isMySQL() {
+		r.exec("VACUUM FULL weir_shard_fence, weir_shard_cursor")
+		return
+	}
+	time.Sleep(1100 * time.Millisecond) // as in replaceByCopy
+	r.exec("ALTER TABLE weir_shard_fence FORCE")
+	r.exec("ALTER TABLE weir_shard_cursor FORCE")
+}
+
+// No owner fails, and none sees the tables being replaced. The dump with the older cursor has the claim of the same owner.
+func TestTheNextOwnerNoticesARestore(t *testing.T) {
+	restore := func(table, change string) func(*rig) {
+		return func(r *rig) {
+			r.exec("UPDATE " + table + " SET " + change)
+			r.replaceByCopy(table)
+		}
+	}
+	olderClaim, olderCursor := restore("weir_shard_fence", "epoch = epoch - 1"), restore("weir_shard_cursor", "last_id = 0")
+	failover := func(r *rig) { r.exec("UPDATE weir_shard_fence SET epoch = epoch - 1") }
+	for name, c := range map[string]struct {
+		on    []target
+		event func(*rig)
+		dies  bool // otherwise the owner stops for a split
+		parks bool
+	}{
+		"an older claim after a death":  {on: restorable, event: olderClaim, dies: true, parks: true},
+		"an older cursor after a death": {on: restorable, event: olderCursor, dies: true, parks: true},
+		"a failover after a death":      {on: restorable, event: failover, dies: true},
+		"a rebuild after a death":       {on: []target{postgres15}, event: (*rig).rebuild, dies: true},
+		"an older claim after a split":  {on: []target{postgres15}, event: olderClaim, parks: true},
+		"an older cursor after a split": {on: []target{postgres15}, event: olderCursor, parks: true},
+		"a rebuild after a split":       {on: restorable, event: (*rig).rebuild},
+	} {
+		t.Run(name, func(t *testing.T) {
+			each(t, c.on, func(t *testing.T, r *rig) {
+				next, depose := r.worker("w", 1)
+				require.NoError(t, r.consumeUpTo(5, next()))
+				r.awaitRecordedCursors() // the notes arrive with them
+				c.event(r)
+				var heirs []*shards.Shard
+				if c.dies {
+					depose()
+					next, _ = r.worker("other", 1)
+					heirs = append(heirs, next())
+				} else {
+					_, err := weirv1.NewGroupsClient(r.Client()).ResizeGroup(t.Context(), &weirv1.ResizeGroupRequest{Name: "g", Count: 2})
+					require.NoError(t, err)
+					heirs = append(heirs, next(), next())
+				}
+				for _, s := range heirs {
+					if c.parks {
+						require.ErrorContains(t, r.consumeUpTo(10, s), "SHARD_TABLE_REPLACED")
+						s = r.resumeParked(s, next)
+					}
+					require.NoError(t, r.consumeUpTo(10, s))
+				}
+			})
+		})
+	}
+}
+
 func TestAShardThatMissesTheFencesTableCreatesNothing(t *testing.T) {
 	eachDatabase(t, func(t *testing.T, r *rig) {
 		next, _ := r.worker("w", 1)

@@ -132,10 +132,11 @@ func (inc *Incarnation) progressCandidates() iter.Seq2[session.Pair, *Placement]
 
 // hasNews reports whether a shard's progress may differ from what the leader knows. A leader keeps a stall or a long write across
 // sessions, and the heartbeat that ended it may have been lost, so a shard that has ever reported one always has news. Nothing
-// acknowledges cursors, so they always count too.
+// acknowledges cursors or notes, so they always count too.
 func (p *Placement) hasNews(now session.Progress) bool {
 	lagChanged := now.ShardLagMS != p.sent.ShardLagMS || now.HasShardLag != p.sent.HasShardLag
-	return lagChanged || now.Rows != p.sent.Rows || now.Idle != p.sent.Idle || hasState(&now) || p.sentState || now.Cursors != ""
+	unacknowledged := now.Cursors != "" || now.Notes != ""
+	return lagChanged || now.Rows != p.sent.Rows || now.Idle != p.sent.Idle || hasState(&now) || p.sentState || unacknowledged
 }
 
 // hasState reports whether an entry says something that stays in force until another entry withdraws it.

@@ -40,6 +40,7 @@ func FromProgress(p session.Progress) *weirv1.Progress {
 		StateAgeMs: p.StateAgeMS, SplitKey: []byte(p.SplitKey),
 		CopiedRows: p.CopiedRows, CopyTotal: p.CopyTotal, CopyEtaMs: p.CopyETAMS, SkipReason: p.SkipReason, SkipDetail: p.SkipDetail,
 		StaleSinceUnixMs: p.StaleSinceMS, Stall: FromParts(p.Stall), Cursors: string(p.Cursors), LongWrite: p.LongWrite,
+		Notes: string(p.Notes),
 	}
 	if p.HasShardLag {
 		out.ShardLagMs = new(p.ShardLagMS)
@@ -55,6 +56,7 @@ func toProgress(p *weirv1.Progress) (session.Progress, error) {
 		StallDetail: p.GetStallDetail(), StateAgeMS: p.GetStateAgeMs(), SplitKey: string(p.GetSplitKey()),
 		CopiedRows: p.GetCopiedRows(), CopyTotal: p.GetCopyTotal(), CopyETAMS: p.GetCopyEtaMs(), StaleSinceMS: p.GetStaleSinceUnixMs(),
 		SkipReason: p.GetSkipReason(), SkipDetail: p.GetSkipDetail(), Stall: ToParts(p.GetStall()), Cursors: fsm.Cursors(p.GetCursors()),
+		Notes:      fsm.Notes(p.GetNotes()).Storable(),
 		ShardLagMS: p.GetShardLagMs(), HasShardLag: p != nil && p.ShardLagMs != nil, LongWrite: p.GetLongWrite(),
 	}, err
 }

@@ -1,7 +1,7 @@
 """A restore parks a shard, and a failover does not."""
 
 import time
-from contextlib import suppress
+from contextlib import closing, suppress
 
 import pytest
 
@@ -83,6 +83,57 @@ def test_a_restore_between_two_attempts_parks_the_shard(store, weir_cluster, tab
     weir_cluster.start(handler, store.group, count=1)
     eventually(lambda: len(attempts) == 2 or (attempts and is_parked()))
     assert is_parked() == parks
+
+
+@pytest.mark.parametrize("store, table, change, succession", [
+    ("psycopg2", "weir_shard_fence", "epoch = epoch - 1 WHERE changefeed", "move"),
+    ("psycopg2", "weir_shard_fence", "epoch = epoch - 1 WHERE changefeed", "death"),
+    ("psycopg", "weir_shard_cursor", "last_id = 0 WHERE group_name", "split"),
+    ("pymysql", "weir_shard_cursor", "last_id = 0 WHERE group_name", "death"),
+    ("psycopg2", "weir_shard_fence, weir_shard_cursor", None, "death"),
+    ("psycopg", "weir_shard_fence, weir_shard_cursor", None, "split"),
+], indirect=["store"])
+def test_the_next_owner_notices_a_restore(store, weir_cluster, table, change, succession):
+    """No owner fails, and none sees the table being replaced. Without a change, the tables are only rebuilt."""
+    events, consumed = store.made_up_events(), []
+
+    def batch(tx, cursor):
+        if cursor.after.id == 5:
+            raise Rewound
+        cursor.take(0, (0, 5))
+
+    def handler(shard):
+        with suppress(Rewound):
+            store.db.consume(shard, "c", batch, **events)
+        consumed.append(shard.token)
+        shard.stopping.wait()
+
+    def shards():
+        return weir_cluster.command("group", "shards", store.group)["shards"]
+
+    def parked():
+        return [shard["reason"] for shard in shards() if shard["parked"]]
+
+    first = weir_cluster.start(handler, store.group, count=1, resizable=True)
+    eventually(lambda: consumed and shards()[0].get("cursors"))  # the notes arrive with them
+    second = weir_cluster.start(handler, store.group, count=1, resizable=True)
+    if change:
+        store.plain(f"UPDATE {table} SET {change} = '{store.group}'")
+        replace_by_copy(store, table)
+    else:
+        with closing(store.connect()) as connection:
+            connection.autocommit = True
+            connection.cursor().execute(f"VACUUM FULL {table}")
+    if succession == "death":
+        weir_cluster.cut_lease(first)
+    elif succession == "move":
+        eventually(lambda: second.ready)
+        weir_cluster.command("group", "move", store.group, "0", "--to", second.node)
+    else:
+        weir_cluster.command("group", "resize", store.group, "--shards", "2")
+    heirs = 2 if succession == "split" else 1
+    eventually(lambda: len(consumed) - 1 + len(parked()) == heirs)
+    assert parked() == (["SHARD_TABLE_REPLACED"] * heirs if change else [])
 
 
 def test_a_shard_that_misses_the_table_of_the_fence_creates_nothing(store):

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"math"
 )
 
 // A dump is restored one table after another. A shard that continued as soon as Weir's tables were back would write to tables whose turn
@@ -12,26 +13,33 @@ import (
 //
 // Both make a claim or a cursor go back, and a table may be missing for too short a time to be seen. So an owner notes which table it has
 // used. A restore leaves another table of that name on the same server, whereas a failover leads to the same table, or to another server.
-// The restore of the application's tables often makes the handler fail first, so the cluster hands the notes of a failed owner to the next.
+// The shard may change its owner meanwhile, so the cluster hands the notes to the next one. If an owner dies, nobody knows how far its
+// cursors have got, and another table counts as a restore whatever it holds.
 
-// ErrTableReplaced means that one of Weir's tables has vanished while the owner was using it.
+// ErrTableReplaced means that one of Weir's tables has vanished since the shard last used it.
 var ErrTableReplaced = errors.New("SHARD_TABLE_REPLACED")
 
 // Notes is implemented by the worker.
 type Notes interface {
-	Get(key string) string
-	Set(key, value string)
+	Note(key string) string
+	// SetNote gives the next owner the value final, or running if this one dies.
+	SetNote(key, final, running string)
 }
+
+// stillMoving is the sequence in the note of a cursor whose owner has not stopped. No position is beyond it. The note's id is then the
+// table's oid.
+const stillMoving = math.MaxInt64
 
 // tableID tells a table from an earlier one of its name. In SQLite, where a restore is one transaction, it is constant and has no database.
 type tableID struct {
 	database string
-	table    uint64 // 0 if it is missing
+	table    uint64 // 0 if it is missing; a rebuild, such as VACUUM FULL, changes it too
+	oid      int64  // survives a rebuild; 0 except in PostgreSQL
 }
 
 func (s store) identify(ctx context.Context, table string) (id tableID, err error) {
 	statement := map[Dialect]string{PostgreSQL: postgresIdentify, MySQL: mysqlIdentify, SQLite: sqliteIdentify}[s.Dialect]
-	err = s.conn.QueryRowContext(ctx, s.expand(statement, values{"table": table})).Scan(&id.database, &id.table)
+	err = s.conn.QueryRowContext(ctx, s.expand(statement, values{"table": table})).Scan(&id.database, &id.table, &id.oid)
 	return id, err
 }
 
@@ -51,21 +59,30 @@ func (id tableID) noteKey(cursor string) string {
 }
 
 func (o *Owner) note(id tableID, cursor string, reached Position) {
-	if id.database != "" {
-		o.Notes.Set(id.noteKey(cursor), fmt.Sprintf("%d.%d.%d", id.table, reached.Sequence, reached.ID))
+	if id.database == "" {
+		return
 	}
+	value := func(at Position) string { return fmt.Sprintf("%d.%d.%d", id.table, at.Sequence, at.ID) }
+	running := reached
+	if cursor != "" {
+		running = Position{Sequence: stillMoving, ID: id.oid}
+	}
+	o.Notes.SetNote(id.noteKey(cursor), value(reached), value(running))
 }
 
 // reachedEarlier returns what was noted for an earlier table in the same database, or else zero. A table that was only rebuilt has it too.
 func (o *Owner) reachedEarlier(id tableID, cursor string) (reached Position) {
 	var table uint64
-	if _, err := fmt.Sscanf(o.Notes.Get(id.noteKey(cursor)), "%d.%d.%d", &table, &reached.Sequence, &reached.ID); err != nil || table == id.table {
+	_, err := fmt.Sscanf(o.Notes.Note(id.noteKey(cursor)), "%d.%d.%d", &table, &reached.Sequence, &reached.ID)
+	onlyRebuilt := id.oid != 0 && reached == Position{Sequence: stillMoving, ID: id.oid}
+	if err != nil || table == id.table || onlyRebuilt {
 		return Position{}
 	}
 	return reached
 }
 
-// checkEarlierClaim returns ErrTableReplaced if a restore has undone the claim of a failed owner.
+// checkEarlierClaim returns ErrTableReplaced if a restore has undone the claim of an earlier owner. After a split or a merge, only
+// the key row of a predecessor has that token.
 func (s store) checkEarlierClaim(ctx context.Context) (err error) {
 	s.table, err = s.identify(ctx, Table)
 	token := s.reachedEarlier(s.table, "").ID
@@ -74,7 +91,7 @@ func (s store) checkEarlierClaim(ctx context.Context) (err error) {
 	}
 	var rows []Row
 	if s.table.table != 0 {
-		rows, err = s.read(ctx, fmt.Sprint(s.isOneOf(s.ownerRow(s.Shard)), " AND epoch >= ", token))
+		rows, err = s.read(ctx, fmt.Sprintf("(%s AND epoch >= %d OR %s AND epoch = %[2]d)", s.isOneOf(s.ownerRow(s.Shard)), token, s.hasPrefix(s.Group+":")))
 	}
 	if err == nil && len(rows) == 0 {
 		return s.tableReplaced(Table)

@@ -177,11 +177,12 @@ const (
 // The statements that identify one of Weir's tables; see restore.go.
 const (
 	postgresIdentify = `SELECT concat_ws('/', system_identifier, current_database(), current_setting('search_path')),
-  coalesce(pg_relation_filenode(to_regclass('${table}'))::bigint, 0) FROM pg_control_system()`
+  coalesce(pg_relation_filenode(to_regclass('${table}'))::bigint, 0), coalesce(to_regclass('${table}')::oid::bigint, 0)
+FROM pg_control_system()`
 
 	mysqlIdentify = `SELECT CONCAT_WS('/', @@server_id, @@hostname, @@port, DATABASE()),
-  CAST(COALESCE(MAX(COALESCE(UNIX_TIMESTAMP(create_time), 1)), 0) AS UNSIGNED)
+  CAST(COALESCE(MAX(COALESCE(UNIX_TIMESTAMP(create_time), 1)), 0) AS UNSIGNED), 0
 FROM information_schema.tables WHERE table_schema = DATABASE() AND table_name = '${table}'`
 
-	sqliteIdentify = `SELECT '', EXISTS (SELECT 1 FROM pragma_table_info('${table}'))`
+	sqliteIdentify = `SELECT '', EXISTS (SELECT 1 FROM pragma_table_info('${table}')), 0`
 )

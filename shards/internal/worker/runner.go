@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"runtime/debug"
-	"strings"
 	"time"
 
 	"github.com/weir-project/weir/dispatcher/session"
@@ -27,6 +26,13 @@ type runner struct {
 
 // Run implements noderuntime.Runner. The end of the incarnation closes the gate, so the hard context adds nothing.
 func (r *runner) Run(_, soft context.Context) noderuntime.FinalReport {
+	r.notes.inherit(r.Work().Notes)
+	report := r.run(soft)
+	report.Notes = r.notes.forFinalReport()
+	return report
+}
+
+func (r *runner) run(soft context.Context) noderuntime.FinalReport {
 	if r.warmUp != nil {
 		defer r.warmUp.discard()
 	}
@@ -50,7 +56,6 @@ func (r *runner) Run(_, soft context.Context) noderuntime.FinalReport {
 		go r.watchPermit()
 	}
 
-	r.notes.words = strings.Fields(string(r.Work().Notes))
 	r.beginProgress()
 	r.worker.census.begin(r.Shard)
 	r.worker.Lag.request()
@@ -114,9 +119,6 @@ func (r *runner) call(ctx context.Context, returned chan<- noderuntime.FinalRepo
 		// Goroutines that the handler has left behind must fail their checks before a successor can start.
 		_ = r.Lose(reasonReturned, "the shard's handler has returned, so this worker no longer owns the shard")
 		r.endProgress(report)
-		if failed(report) {
-			report.Notes = r.notes.all()
-		}
 		returned <- report
 	}()
 	report = r.classify(ctx, r.handle(ctx))
@@ -261,6 +263,7 @@ func (r *runner) hungDetail() string {
 func (r *runner) Progress(now time.Duration) session.Progress {
 	r.loadChanged.Store(false) // before the load is read, so that no later addition goes unmarked
 	progress := session.Progress{LagMS: -1, Rows: r.load.Load(), Cursors: r.cursors.get(), LongWrite: r.longWrites.Load() > 0}
+	progress.Notes = r.notes.forHeartbeat()
 	progress.ShardLagMS, progress.HasShardLag = r.lag.get()
 	progress.Idle = progress.Rows == 0 && r.progress.made.Load()
 	if stall, found := r.stalls.oldest(); found {

@@ -26,7 +26,7 @@ type Shard struct {
 	opening  uint64
 	cancel   context.CancelCauseFunc
 	warmed   any
-	notes    Notes
+	notes    notes
 	permit   *failsafe.Permit // nil if the ownership ends with the lease
 
 	ready       atomic.Bool

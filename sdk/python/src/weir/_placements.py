@@ -4,6 +4,7 @@ import math
 from collections import deque
 from dataclasses import dataclass
 from functools import cached_property, partial
+from typing import NamedTuple
 
 from weir._barriers import Barriers, pair_of
 from weir._config import check_count
@@ -34,6 +35,19 @@ def pair_hash(dispatcher: int, epoch: int) -> int:
     return fold(x ^ epoch, 0x3C6EF372FE94F82B) ^ fold((epoch + 0xA54FF53A5F1D36F1) & MASK, x | 1)
 
 
+class Progress(NamedTuple):
+    """The fields of a shard's entry in a heartbeat whose change calls for another entry."""
+
+    rows: int = 0
+    idle: bool = False
+    stall_reason: str = ""
+    stall_detail: str = ""
+    cursors: str = ""
+    notes: str = ""
+    shard_lag_ms: int | None = None
+    long_write: bool = False
+
+
 @dataclass
 class Placement:
     """A pair, from its first order until its final report is acknowledged."""
@@ -48,7 +62,7 @@ class Placement:
     report: pb.PlacementReport | None = None  # not yet acknowledged
     report_due: float = 0.0
     in_running_set: bool = False
-    progress_sent: tuple[int, str, str, bool, str, int | None, bool] | None = None
+    progress_sent: Progress | None = None
     progress_sent_at: float = 0.0
     reached: int = 0  # for the watermark, as of the last heartbeat
 
@@ -74,38 +88,39 @@ class Placement:
         self.ended = report.what != pb.REPORT_KIND_RUNNING
 
     def has_urgent_news(self) -> bool:
-        """Reports whether a stall has begun or ended since the last heartbeat, or a new cursor was opened."""
+        """Reports whether a stall has begun or ended since the last heartbeat, or a cursor or a note is new."""
         if not self.runner or not self.in_running_set:
             return False
         ownership = ownership_of(self.runner.shard)
         stall = ownership.report()
-        _, reason, _, _, cursors, _, _ = self.progress_sent or (0, "", "", False, "", None, False)
-        return (stall.reason if stall else "") != reason or ownership.cursors.unrecorded() != cursors
+        sent = self.progress_sent or Progress()
+        to_record = ownership.cursors.unrecorded(), ownership.notes.for_heartbeat
+        return (stall.reason if stall else "") != sent.stall_reason or to_record != (sent.cursors, sent.notes)
 
     def has_first_lag(self) -> bool:
         """Reports whether the shard has a lag, and this session has carried none for it."""
         if not self.runner or not self.in_running_set:
             return False
-        _, _, _, _, _, sent_ms, _ = self.progress_sent or (0, "", "", False, "", None, False)
-        return sent_ms is None and ownership_of(self.runner.shard).lag_ms is not None
+        sent = self.progress_sent or Progress()
+        return sent.shard_lag_ms is None and ownership_of(self.runner.shard).lag_ms is not None
 
     def describe(self, shard: Shard, heartbeat: pb.Heartbeat) -> None:
-        """Adds the load, the lag, the stall, the cursors and a long write to a heartbeat, if they have changed."""
-        stall = ownership_of(shard).report()
+        """Adds the shard's progress to a heartbeat, if it has changed."""
+        ownership = ownership_of(shard)
+        stall = ownership.report()
         load = shard.load & MASK
-        idle = not load and ownership_of(shard).has_worked
-        cursors = ownership_of(shard).cursors.unrecorded()
-        lag_ms = ownership_of(shard).lag_ms
-        long_write = ownership_of(shard).in_long_write()
-        state = (load, stall.reason if stall else "", stall.detail if stall else "", idle, cursors, lag_ms, long_write)
-        if state == self.progress_sent:
+        progress = Progress(
+            rows=load, idle=not load and ownership.has_worked, stall_reason=stall.reason if stall else "",
+            stall_detail=stall.detail if stall else "", cursors=ownership.cursors.unrecorded(),
+            notes=ownership.notes.for_heartbeat, shard_lag_ms=ownership.lag_ms, long_write=ownership.in_long_write(),
+        )
+        if progress == self.progress_sent:
             return
-        self.progress_sent = state
+        self.progress_sent = progress
         self.progress_sent_at = now()
         heartbeat.progress.add(
-            dispatcher=self.dispatcher, epoch=self.epoch, rows=load, idle=idle, lag_ms=-1, stall_reason=state[1],
-            stall_detail=state[2], state_age_ms=int((now() - stall.since) * 1000) if stall else 0, cursors=cursors,
-            shard_lag_ms=lag_ms, long_write=long_write,
+            dispatcher=self.dispatcher, epoch=self.epoch, lag_ms=-1,
+            state_age_ms=int((now() - stall.since) * 1000) if stall else 0, **progress._asdict(),
         )
 
 

@@ -72,10 +72,14 @@ class Claimer:
         restore.note(self._shard, owner.table, "", Position(0, self._token))
 
     def _check_earlier_claim(self) -> None:
-        """Parks the shard if a restore has undone the claim of a failed owner."""
+        """Parks the shard if a restore has undone the claim of an earlier owner.
+
+        After a split or a merge, only the key row of a predecessor has that token.
+        """
         table = self._link.owner.table = restore.identify(self._link, sql.TABLE)
         if token := restore.reached_earlier(self._shard, table, "").id:
-            if not table.table or not self._read(f"{self._is_one_of([self._link.owner_row])} AND epoch >= {token}"):
+            own, key_rows = self._is_one_of([self._link.owner_row]), self._has_prefix(f"{self._shard.group}:")
+            if not table.table or not self._read(f"({own} AND epoch >= {token} OR {key_rows} AND epoch = {token})"):
                 raise restore.replaced(self._link, sql.TABLE)
 
     def explain(self, missing: Exception | None) -> Exception:

@@ -46,7 +46,8 @@ class TableID(NamedTuple):
     """Tells a table from an earlier one of its name; see restore.py."""
 
     database: str
-    table: int  # 0 if it is missing
+    table: int  # 0 if it is missing; a rebuild, such as VACUUM FULL, changes it too
+    oid: int = 0  # survives a rebuild; 0 except in PostgreSQL
 
 
 @dataclass

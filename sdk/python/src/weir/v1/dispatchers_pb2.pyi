@@ -171,7 +171,7 @@ class PlacementRecord(_message.Message):
     def __init__(self, seq: _Optional[int] = ..., epoch: _Optional[int] = ..., node: _Optional[str] = ..., incarnation: _Optional[int] = ..., has_run: bool = ..., placed_at: _Optional[int] = ..., ended_at: _Optional[int] = ..., ended_ms: _Optional[int] = ..., wall_ms: _Optional[int] = ..., reason: _Optional[str] = ..., detail: _Optional[str] = ..., position: _Optional[_Union[_common_pb2.Position, _Mapping]] = ..., epoch_text: _Optional[str] = ..., incarnation_text: _Optional[str] = ..., ran_ms: _Optional[int] = ...) -> None: ...
 
 class Progress(_message.Message):
-    __slots__ = ["copied_rows", "copy_eta_ms", "copy_total", "copying", "cursors", "dispatcher", "epoch", "idle", "lag_ms", "long_write", "position", "rows", "shard_lag_ms", "skip_detail", "skip_reason", "split_key", "stale_since_unix_ms", "stall", "stall_detail", "stall_reason", "state_age_ms"]
+    __slots__ = ["copied_rows", "copy_eta_ms", "copy_total", "copying", "cursors", "dispatcher", "epoch", "idle", "lag_ms", "long_write", "notes", "position", "rows", "shard_lag_ms", "skip_detail", "skip_reason", "split_key", "stale_since_unix_ms", "stall", "stall_detail", "stall_reason", "state_age_ms"]
     COPIED_ROWS_FIELD_NUMBER: _ClassVar[int]
     COPYING_FIELD_NUMBER: _ClassVar[int]
     COPY_ETA_MS_FIELD_NUMBER: _ClassVar[int]
@@ -182,6 +182,7 @@ class Progress(_message.Message):
     IDLE_FIELD_NUMBER: _ClassVar[int]
     LAG_MS_FIELD_NUMBER: _ClassVar[int]
     LONG_WRITE_FIELD_NUMBER: _ClassVar[int]
+    NOTES_FIELD_NUMBER: _ClassVar[int]
     POSITION_FIELD_NUMBER: _ClassVar[int]
     ROWS_FIELD_NUMBER: _ClassVar[int]
     SHARD_LAG_MS_FIELD_NUMBER: _ClassVar[int]
@@ -203,6 +204,7 @@ class Progress(_message.Message):
     idle: bool
     lag_ms: int
     long_write: bool
+    notes: str
     position: _common_pb2.Position
     rows: int
     shard_lag_ms: int
@@ -214,7 +216,7 @@ class Progress(_message.Message):
     stall_detail: str
     stall_reason: str
     state_age_ms: int
-    def __init__(self, dispatcher: _Optional[int] = ..., epoch: _Optional[int] = ..., position: _Optional[_Union[_common_pb2.Position, _Mapping]] = ..., lag_ms: _Optional[int] = ..., rows: _Optional[int] = ..., idle: bool = ..., copying: bool = ..., stall_reason: _Optional[str] = ..., stall_detail: _Optional[str] = ..., state_age_ms: _Optional[int] = ..., split_key: _Optional[bytes] = ..., copied_rows: _Optional[int] = ..., copy_total: _Optional[int] = ..., copy_eta_ms: _Optional[int] = ..., skip_reason: _Optional[str] = ..., skip_detail: _Optional[str] = ..., stale_since_unix_ms: _Optional[int] = ..., stall: _Optional[_Union[_common_pb2.ErrorParts, _Mapping]] = ..., cursors: _Optional[str] = ..., shard_lag_ms: _Optional[int] = ..., long_write: bool = ...) -> None: ...
+    def __init__(self, dispatcher: _Optional[int] = ..., epoch: _Optional[int] = ..., position: _Optional[_Union[_common_pb2.Position, _Mapping]] = ..., lag_ms: _Optional[int] = ..., rows: _Optional[int] = ..., idle: bool = ..., copying: bool = ..., stall_reason: _Optional[str] = ..., stall_detail: _Optional[str] = ..., state_age_ms: _Optional[int] = ..., split_key: _Optional[bytes] = ..., copied_rows: _Optional[int] = ..., copy_total: _Optional[int] = ..., copy_eta_ms: _Optional[int] = ..., skip_reason: _Optional[str] = ..., skip_detail: _Optional[str] = ..., stale_since_unix_ms: _Optional[int] = ..., stall: _Optional[_Union[_common_pb2.ErrorParts, _Mapping]] = ..., cursors: _Optional[str] = ..., shard_lag_ms: _Optional[int] = ..., long_write: bool = ..., notes: _Optional[str] = ...) -> None: ...
 
 class Phase(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = []
