@@ -206,8 +206,13 @@ func (e *Evaluator) excess(c *census) Finding {
 func (e *Evaluator) parked(c *census) Finding {
 	t := &c.parked
 	next, command := "Correct that error in the worker, then resume the shard.", e.shardCommand("resume", t)
-	if reason := t.table.Parked.Reason; reason == "SHARD_TABLE_REPLACED" || reason == "SHARD_CURSOR_LOST" {
+	switch t.table.Parked.Reason {
+	case "SHARD_TABLE_REPLACED", "SHARD_CURSOR_LOST":
 		next = "If the database is being restored, wait until all of its tables are back. Then resume the shards."
+	case "SHARD_CURSOR_AHEAD":
+		next = "Make the cursor and its ids agree, as that error says. Then resume the shards."
+	case "SHARD_CURSOR_SKIPPED":
+		next = "Insert the skipped events again with new ids, and correct their producer. Then resume the shards."
 	}
 	if t.count > 1 {
 		command = "weir group resume " + e.group.Name + " --failed"

@@ -115,6 +115,8 @@ func loseIfRejected(shard *worker.Shard, err error) error {
 		return park(shard, sqlfence.ErrTableReplaced, err)
 	case errors.Is(err, sqlfence.ErrCursorLost):
 		return park(shard, sqlfence.ErrCursorLost, err)
+	case errors.Is(err, sqlfence.ErrCursorAhead):
+		return park(shard, sqlfence.ErrCursorAhead, err)
 	case errors.Is(err, sqlfence.ErrClaimLost):
 		return shard.Lose("SHARD_CLAIM_LOST", "the database no longer has this owner's claim, as after a failover; "+
 			"the shard starts again with a new token")

@@ -14,13 +14,16 @@ import (
 
 var cursorName = regexp.MustCompile(`^[A-Za-z0-9_.-]{1,64}$`)
 
-// Events names the table that a cursor reads, and the column by which its events are ordered. Spell both as the database stores them,
-// without quotes.
+// Events names the table that a cursor reads, and the column by which its events are ordered. Spell all names as the database stores
+// them, without quotes.
 type Events struct {
 	// Table may have a schema, as in "billing.events".
 	Table string
 	// Column has an integer, which is the leading part of each [Position].
 	Column string
+	// Counter names the table from which producers take the ids, if the column has no sequence. It has the last id in a column of the same
+	// name, and each producer must update that in the transaction that inserts the event.
+	Counter string
 }
 
 // Consume is [Poll] with a cursor, which commits together with fn's work. fn reads a batch of the shard's events after [Cursor.After],
@@ -30,9 +33,9 @@ type Events struct {
 // name identifies the cursor within the group. If the database loses a cursor that the shard has used, Consume fails with
 // SHARD_CURSOR_LOST instead of starting over.
 //
-// An id can commit after a higher one. On PostgreSQL, the cursor therefore waits for the table's open writers, so serial and identity
-// columns are safe. Where it cannot tell, as with MySQL's AUTO_INCREMENT, Consume fails with SHARD_CURSOR_UNSAFE. Ids that the application
-// computes must become visible in order; docs/shards/cursors.md shows a counter that ensures that.
+// An id can commit after a higher one, so the cursor accepts only ids for which it can tell when that is over: those of a sequence on
+// PostgreSQL, of SQLite's AUTOINCREMENT, or of [Events.Counter]. For any others, Consume fails with SHARD_CURSOR_UNSAFE. The shard is parked
+// if the ids start again, or an event appears behind the cursor; see docs/shards/cursors.md.
 func Consume(
 	ctx context.Context, db *sql.DB, s *shards.Shard, name string, events Events, fn func(context.Context, *sql.Tx, *Cursor) error,
 	options ...Option,
@@ -56,8 +59,8 @@ func (p *Pool[T]) Consume(
 		return fmt.Errorf("%w: the cursor %q already follows the column %q of %q; give each table its own name", errCursorMisused, name, first.Column, first.Table)
 	}
 	c := &consumer[T]{pool: p, shard: s, options: options, name: name, listed: "." + name, fn: fn}
-	c.lookout = lookout{shard: shard, cursor: name, events: sqlfence.Events(events), db: p.db, connect: c.onConnection}
-	defer c.lookout.endWait()
+	c.lookout = newLookout(p.db, shard, name, sqlfence.Events(events), c.onConnection)
+	defer c.lookout.close()
 	return p.repeat(ctx, s, options, c.step, idleBackoff(shard, options))
 }
 
@@ -66,7 +69,7 @@ type consumer[T any] struct {
 	storedCursor[T]
 
 	fn      func(context.Context, T, *Cursor) error
-	lookout lookout
+	lookout *lookout
 }
 
 func (c *consumer[T]) step(ctx context.Context) (busy bool, err error) {
@@ -74,7 +77,7 @@ func (c *consumer[T]) step(ctx context.Context) (busy bool, err error) {
 		return false, err
 	}
 	c.noteUse()
-	horizon, err := c.lookout.horizon(ctx)
+	horizon, err := c.lookout.horizon(ctx, c.rows)
 	if err != nil {
 		return false, err
 	}

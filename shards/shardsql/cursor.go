@@ -1,7 +1,6 @@
 package shardsql
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 
@@ -15,9 +14,6 @@ var errCursorMisused = errors.New("SHARD_CURSOR_MISUSED")
 // Position. Put the column of [Events] into ID, and leave Sequence at 0. If events are ordered by two columns, that column is the Sequence,
 // and must be above 0.
 type Position struct{ Sequence, ID int64 }
-
-// leading returns the value of the column of [Events].
-func (p Position) leading() int64 { return cmp.Or(p.Sequence, p.ID) }
 
 // Cursor is a shard's progress, for one transaction of [Consume]. It is not safe for concurrent use.
 type Cursor struct {
@@ -51,8 +47,8 @@ func (c *Cursor) Take(hash uint64, at Position) bool {
 		return false
 	}
 	c.offered = sqlfence.Position(at)
-	if c.held == 0 && at.leading() > c.horizon.ID {
-		c.held = at.leading()
+	if c.held == 0 && c.offered.Leading() > c.horizon.ID {
+		c.held = c.offered.Leading()
 	}
 	if c.held != 0 {
 		return false

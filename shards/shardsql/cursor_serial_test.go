@@ -132,8 +132,8 @@ func TestCursorWaitsForALowerID(t *testing.T) {
 		"separate nextval":             {serial, []string{draw}, []string{insertDrawn, "COMMIT"}, produce, "1 2"},
 		"nextval of an identity":       {identity, []string{draw}, []string{insertDrawn, "COMMIT"}, produce, "1 2"},
 		"nextval before a ROLLBACK TO": {serial, []string{"SAVEPOINT s", draw, "ROLLBACK TO s"}, []string{insertDrawn, "COMMIT"}, produce, "1 2"},
-		"unknown sequence, in a partition": {
-			"CREATE SEQUENCE s; CREATE TABLE events (id bigint) PARTITION BY RANGE (id); CREATE TABLE part PARTITION OF events DEFAULT",
+		"owned sequence, in a partition": {
+			"CREATE TABLE events (id bigint) PARTITION BY RANGE (id); CREATE TABLE part PARTITION OF events DEFAULT; CREATE SEQUENCE s OWNED BY events.id",
 			[]string{"INSERT INTO part VALUES (nextval('s'))"},
 			[]string{"COMMIT"},
 			"INSERT INTO events VALUES (nextval('s'))", "1 2",
@@ -177,7 +177,7 @@ func TestCursorNamesAWriterAlsoAfterItIsPrepared(t *testing.T) {
 // One shard's transaction has a snapshot with the id 4 and without 2. The other shard's probe then raises the horizon that they share.
 func TestCursorUsesNoHorizonThatIsNewerThanItsSnapshot(t *testing.T) {
 	each(t, serialTargets, func(_ *testing.T, r *rig) {
-		r.exec("CREATE TABLE events (id bigserial PRIMARY KEY)")
+		r.exec("CREATE TABLE events (id bigserial PRIMARY KEY); SELECT setval('events_id_seq', 4)")
 		owned, _ := r.own("w", 2)
 		db, first := r.pool(2), r.session()
 		first("BEGIN", "INSERT INTO events VALUES (2)")
@@ -229,14 +229,15 @@ func TestCursorAdvancesWhileTheTableAlwaysHasAWriter(t *testing.T) {
 
 func TestCursorForgetsItsHorizonAfterARestore(t *testing.T) {
 	each(t, serialTargets, func(_ *testing.T, r *rig) {
-		r.exec("CREATE TABLE events (id bigserial PRIMARY KEY); INSERT INTO events SELECT generate_series(1, 3)")
+		r.exec("CREATE TABLE events (id bigserial PRIMARY KEY); INSERT INTO events SELECT FROM generate_series(1, 3)")
 		owned, _ := r.own("w", 1)
 		f, first := r.follow(owned), r.session()
 		defer f.stop()
 		f.awaitHandled("1 2 3")
 		f.inNextTransaction(func() {
-			first("DELETE FROM events; DELETE FROM writes; UPDATE weir_shard_cursor SET last_id = 0", "BEGIN", produce)
-			r.exec("INSERT INTO events VALUES (3)")
+			first("DELETE FROM events; DELETE FROM writes; UPDATE weir_shard_cursor SET last_id = 0 WHERE shard_count > 0",
+				"SELECT setval('events_id_seq', 1, false)", "BEGIN", produce)
+			r.exec("INSERT INTO events VALUES (setval('events_id_seq', 3))")
 		})
 		f.requireHeldBack()
 		first("COMMIT")
@@ -249,14 +250,15 @@ func TestCursorUsesNoHorizonOfAnotherServer(t *testing.T) {
 	shadowed := postgres15
 	shadowed.parameters = "&search_path=public,pg_catalog"
 	each(t, []target{shadowed}, func(_ *testing.T, r *rig) {
-		r.exec(`CREATE TABLE events (id bigserial PRIMARY KEY); INSERT INTO events VALUES (4); CREATE TABLE server AS SELECT now() AS started;
+		r.exec(`CREATE TABLE events (id bigserial PRIMARY KEY); INSERT INTO events VALUES (setval('events_id_seq', 4));
+			CREATE TABLE server AS SELECT now() AS started;
 			CREATE FUNCTION pg_postmaster_start_time() RETURNS timestamptz LANGUAGE sql AS 'SELECT started FROM server'`)
 		owned, _ := r.own("w", 2)
 		f, first := r.follow(owned[1:]), r.session()
 		defer f.stop()
 		f.inNextTransaction(func() {
-			first("DELETE FROM events; UPDATE server SET started = now()", "BEGIN", produce)
-			r.exec("INSERT INTO events VALUES (3)")
+			first("DELETE FROM events; UPDATE server SET started = now(); SELECT setval('events_id_seq', 1, false)", "BEGIN", produce)
+			r.exec("INSERT INTO events VALUES (setval('events_id_seq', 3))")
 		})
 		f.requireHeldBack()
 		first("COMMIT")
@@ -265,7 +267,7 @@ func TestCursorUsesNoHorizonOfAnotherServer(t *testing.T) {
 }
 
 func TestCursorRejectsAnIDThatItsTableLacks(t *testing.T) {
-	each(t, serialTargets, func(t *testing.T, r *rig) {
+	each(t, cursorTargets, func(t *testing.T, r *rig) {
 		owned, _ := r.own("w", 1)
 		require.Regexp(t, "SHARD_CURSOR_MISUSED.*none as high", r.consume(r.db, owned[0], func(_ *sql.Tx, c *shardsql.Cursor) error {
 			c.Take(0, shardsql.Position{Sequence: 2000000, ID: 1})
@@ -292,7 +294,7 @@ func TestCursorRefusesATableWhoseIDsItCannotTrust(t *testing.T) {
 	each(t, []target{sqliteFile, postgres15, postgres18, mysql8, mariadb}, func(t *testing.T, r *rig) {
 		// Each table has the definition of its column id, and a part of the refusal, or nothing if it is accepted.
 		cases := map[string]string{
-			"BIGINT PRIMARY KEY": "", "INT DEFAULT 0": "", "INT DEFAULT NULL": "", "TEXT": "not an integer",
+			"BIGINT PRIMARY KEY": "name that table", "INT DEFAULT 0": "name that table", "INT DEFAULT NULL": "name that table", "TEXT": "not an integer",
 		}
 		schema, odd := r.at.Name, "`odd \"${id}' %s`"
 		switch {
@@ -319,29 +321,32 @@ func TestCursorRefusesATableWhoseIDsItCannotTrust(t *testing.T) {
 			cases["int GENERATED ALWAYS AS IDENTITY (CACHE 20)"] = "CACHE 1"
 			cases["int GENERATED ALWAYS AS IDENTITY (CYCLE)"] = "NO CYCLE"
 			cases["int GENERATED ALWAYS AS IDENTITY (INCREMENT -1)"] = "descends"
+			cases["int GENERATED ALWAYS AS IDENTITY (INCREMENT 50)"] = "INCREMENT BY 1"
+			cases["int GENERATED ALWAYS AS IDENTITY (MINVALUE 0)"] = "START WITH 1"
 		}
 		owned, _ := r.own("w", 1)
 		var cursors int
-		check := func(table, column, refusal string) {
+		check := func(events shardsql.Events, refusal string) {
 			cursors++
-			err := shardsql.Consume(t.Context(), r.db, owned[0], fmt.Sprint("c", cursors), shardsql.Events{Table: table, Column: column},
+			err := shardsql.Consume(t.Context(), r.db, owned[0], fmt.Sprint("c", cursors), events,
 				func(context.Context, *sql.Tx, *shardsql.Cursor) error { return errConsumed })
 			if refusal == "" {
-				assert.ErrorIs(t, err, errConsumed, table)
+				assert.ErrorIs(t, err, errConsumed, events)
 			} else {
-				assert.Regexp(t, "^SHARD_CURSOR_UNSAFE.*"+refusal+".*UPDATE event_counter", err, table)
+				assert.Regexp(t, "^SHARD_CURSOR_UNSAFE.*"+refusal, err, events)
 			}
 		}
 		r.exec("CREATE TABLE " + odd + " (" + odd + " INT)")
-		check(schema+`.odd "${id}' %s`, `odd "${id}' %s`, "")
+		const name = `odd "${id}' %s`
+		check(shardsql.Events{Table: schema + "." + name, Column: name, Counter: name}, "")
 		r.exec("CREATE VIEW seen AS SELECT * FROM writes")
-		check("seen", "token", "a view")
-		check("absent", "id", "does not exist")
-		check("writes", "absent", "does not exist")
+		check(shardsql.Events{Table: "seen", Column: "token"}, "a view")
+		check(shardsql.Events{Table: "absent", Column: "id"}, "does not exist")
+		check(shardsql.Events{Table: "writes", Column: "absent"}, "does not exist")
 		for definition, refusal := range cases {
 			table := fmt.Sprint("t", cursors)
 			r.exec("CREATE TABLE " + table + " (id " + definition + ")")
-			check(table, "id", refusal)
+			check(shardsql.Events{Table: table, Column: "id"}, refusal)
 		}
 	})
 }

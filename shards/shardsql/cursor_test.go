@@ -24,7 +24,7 @@ var (
 	cursorTargets = []target{sqliteFile, postgres15, pooled, mysql8, mariadb}
 
 	// madeUp is the table for tests that invent their events. All of those are below its one id.
-	madeUp = shardsql.Events{Table: "made_up", Column: "id"}
+	madeUp = shardsql.Events{Table: "made_up", Column: "id", Counter: "made_up"}
 	// madeUpTables has a function for each database, which creates that table once.
 	madeUpTables sync.Map
 
@@ -43,10 +43,7 @@ func (r *rig) createMadeUp() {
 func (r *rig) consume(db *sql.DB, s *shards.Shard, fn func(*sql.Tx, *shardsql.Cursor) error, options ...shardsql.Option) error {
 	r.createMadeUp()
 	err := shardsql.Consume(r.t.Context(), db, s, "c", madeUp, func(_ context.Context, tx *sql.Tx, c *shardsql.Cursor) error { return fn(tx, c) }, options...)
-	if errors.Is(err, errConsumed) {
-		return nil
-	}
-	return err
+	return unlessConsumed(err)
 }
 
 // takeUpTo reads the next few of the events 1 to last, whose hashes are their ids, and records those that it handles in writes.

@@ -3,9 +3,11 @@
 package shardsql_test
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"database/sql/driver"
+	"strings"
 
 	"github.com/go-sql-driver/mysql"
 	"github.com/jackc/pgx/v5"
@@ -31,6 +33,8 @@ func (r *rig) intercepted(around interceptor) *sql.DB {
 type connector struct {
 	rig    *rig
 	around interceptor
+	// rewrite changes the text of statements, if it is not nil.
+	rewrite *strings.Replacer
 }
 
 func (c connector) Driver() driver.Driver { return c.rig.db.Driver() }
@@ -40,7 +44,7 @@ func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	outer := conn{fullConn: inner.(fullConn), around: c.around}
+	outer := conn{fullConn: inner.(fullConn), around: c.around, rewrite: cmp.Or(c.rewrite, strings.NewReplacer())}
 	if c.rig.traced {
 		return tracedConn{outer}, nil
 	}
@@ -80,7 +84,8 @@ type fullConn interface {
 
 type conn struct {
 	fullConn
-	around interceptor
+	around  interceptor
+	rewrite *strings.Replacer
 }
 
 type hookedConn struct {
@@ -106,11 +111,11 @@ func (c conn) Prepare(query string) (driver.Stmt, error) {
 }
 
 func (c conn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
-	return intercept(c.around, query, func() (driver.Result, error) { return c.fullConn.ExecContext(ctx, query, args) })
+	return intercept(c.around, query, func() (driver.Result, error) { return c.fullConn.ExecContext(ctx, c.rewrite.Replace(query), args) })
 }
 
 func (c conn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
-	return intercept(c.around, query, func() (driver.Rows, error) { return c.fullConn.QueryContext(ctx, query, args) })
+	return intercept(c.around, query, func() (driver.Rows, error) { return c.fullConn.QueryContext(ctx, c.rewrite.Replace(query), args) })
 }
 
 func (c conn) BeginTx(ctx context.Context, options driver.TxOptions) (driver.Tx, error) {

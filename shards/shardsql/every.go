@@ -162,7 +162,7 @@ func (j *job[T]) advance(ctx context.Context, to int64, periods int, fn func(con
 		if err := fn(ctx, tx); err != nil {
 			return err
 		}
-		return j.rows.Advance(ctx, own, at, sqlfence.NoHorizon())
+		return j.rows.Advance(ctx, own, at, sqlfence.Horizon{})
 	})
 	if committed {
 		j.rows.Committed(at)

@@ -3,6 +3,7 @@ package shardsql
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"time"
 
@@ -12,8 +13,13 @@ import (
 )
 
 const (
-	// ownProbeAfter is how long a shard that is held back may rely on the probes of others. Only its own can explain the wait.
-	ownProbeAfter = time.Second
+	// One shard's probe also serves the others, for an eighth of the time for which they have been held back, within these limits. A read of
+	// pg_locks briefly blocks the server's lock manager.
+	shortestProbePause, longestProbePause = 5 * time.Millisecond, time.Second
+	// reviewEvery is how often a process looks for events behind the horizon, which no batch would show.
+	reviewEvery = 5 * time.Second
+	// inspectEvery is for the migrations that no probe shows.
+	inspectEvery = time.Minute
 	// blockedAfter is how long a writer may hold a cursor back before the group's health names it.
 	blockedAfter = 5 * time.Second
 )
@@ -21,17 +27,19 @@ const (
 // onConnection runs statements outside a transaction, after the shard's claim.
 type onConnection func(context.Context, func(context.Context, *sqlfence.Owner, *sql.Conn) error) error
 
-// lookout finds the horizon for the transactions of one consumer; see [sqlfence.Horizons]. It probes only after a batch has met an event
-// above the horizon, so neither an idle shard nor one with a backlog reads pg_locks.
+// lookout finds the horizon for the transactions of one consumer; see [sqlfence.Horizons]. The shards of a process take turns to probe: after
+// a batch has met an event above the horizon, and otherwise only for a review.
 type lookout struct {
-	shard   *worker.Shard
-	cursor  string
-	events  sqlfence.Events
-	db      *sql.DB
-	connect onConnection
+	shard    *worker.Shard
+	cursor   string
+	events   sqlfence.Events
+	horizons *sqlfence.Horizons
+	connect  onConnection
 
-	inspected bool
-	horizons  *sqlfence.Horizons // nil if the database needs none
+	source    *sqlfence.Source // nil before the first inspection
+	inspected time.Duration
+	// accepted is the identity of the ids that the shard's position is known to belong to.
+	accepted sqlfence.Identity
 	// held is the id at which the latest batch was held back, or 0. The cursor has not advanced since heldSince.
 	held      int64
 	heldSince time.Duration
@@ -39,74 +47,111 @@ type lookout struct {
 	missing bool
 }
 
+func newLookout(db *sql.DB, shard *worker.Shard, cursor string, events sqlfence.Events, connect onConnection) *lookout {
+	horizons, _ := loadOrCreate(&databaseOf(db).horizons, events, func() *sqlfence.Horizons { return &sqlfence.Horizons{} })
+	horizons.Join(clock.Wall())
+	return &lookout{shard: shard, cursor: cursor, events: events, horizons: horizons, connect: connect}
+}
+
+func (l *lookout) close() {
+	l.endWait()
+	l.horizons.Leave()
+}
+
 // horizon must be called before the transaction begins, whose snapshot could otherwise be older than the probe.
-func (l *lookout) horizon(ctx context.Context) (sqlfence.Horizon, error) {
-	first := !l.inspected
-	if first {
-		if err := l.inspect(ctx); err != nil {
-			return sqlfence.Horizon{}, err
-		}
-	}
-	if l.horizons == nil {
-		return sqlfence.NoHorizon(), nil
-	}
-	if first {
-		l.horizons.Join(clock.Wall())
-	}
+func (l *lookout) horizon(ctx context.Context, rows *sqlfence.Cursor) (sqlfence.Horizon, error) {
 	l.missing = false
-	if first || l.needsProbe() {
-		if err := l.probe(ctx); err != nil {
+	if review := l.horizons.TakeReview(clock.Wall(), reviewEvery); review || l.needsProbe(rows) {
+		err := l.connect(ctx, func(ctx context.Context, owner *sqlfence.Owner, conn *sql.Conn) error {
+			err := owner.WithClaimer(ctx, conn, func(sqlfence.Claimer) error { return l.look(ctx, owner, conn, rows, review) })
+			return loseIfRejected(l.shard, err)
+		})
+		if errors.Is(err, sqlfence.ErrCursorUnsafe) || errors.Is(err, worker.ErrNotOwner) {
 			return sqlfence.Horizon{}, err
 		}
+		if err != nil {
+			return sqlfence.Horizon{}, fmt.Errorf("read the ids of the table %q: %w", l.events.Table, err)
+		}
 	}
-	return l.horizons.Current(), nil
+	horizon := l.horizons.Current()
+	if horizon.Identity != l.accepted {
+		horizon.ID = 0
+	}
+	l.reportBlocker(horizon)
+	return horizon, nil
 }
 
 func (l *lookout) now() time.Duration { return l.shard.Worker().Node.Elapsed() }
 
-func (l *lookout) needsProbe() bool {
-	if l.held <= l.horizons.Current().ID {
-		return false
+// needsProbe leaves nothing to other shards that concerns this one's own position.
+func (l *lookout) needsProbe(rows *sqlfence.Cursor) bool {
+	shared := l.horizons.Current()
+	isUnchecked := l.accepted == (sqlfence.Identity{}) || shared.Identity != l.accepted || rows.Highest() > shared.Issued
+	if isUnchecked || l.held <= shared.ID {
+		return isUnchecked
 	}
-	return l.horizons.TakeTurn(clock.Wall()) || l.now()-l.heldSince >= ownProbeAfter
+	return l.horizons.TakeTurn(clock.Wall(), min(max((l.now()-l.heldSince)/8, shortestProbePause), longestProbePause))
 }
 
-func (l *lookout) inspect(ctx context.Context) error {
-	var obstacle string
-	err := l.connect(ctx, func(ctx context.Context, owner *sqlfence.Owner, conn *sql.Conn) (err error) {
-		obstacle, err = owner.Inspect(ctx, conn, l.events)
-		return err
-	})
+func (l *lookout) look(ctx context.Context, owner *sqlfence.Owner, conn *sql.Conn, rows *sqlfence.Cursor, review bool) error {
+	sample, err := l.probe(ctx, owner, conn, rows)
 	if err != nil {
-		return fmt.Errorf("inspect the table %q: %w", l.events.Table, err)
+		return err
 	}
-	if d := databaseOf(l.db); d.dialect() == sqlfence.PostgreSQL {
-		l.horizons, _ = loadOrCreate(&d.horizons, l.events, func() *sqlfence.Horizons { return &sqlfence.Horizons{} })
+	if err := rows.CheckIDs(ctx, conn, l.source, sample, l.accepted == l.source.Identity); err != nil {
+		return err
 	}
-	l.inspected = true
-	return l.events.Refusal(obstacle)
+	l.accepted, l.missing = l.source.Identity, sample.Maximum < l.held
+	if err := l.source.Raise(ctx, conn, l.horizons, sample); err != nil {
+		return err
+	}
+	if err := l.source.DescribeWriter(ctx, conn, l.horizons); err != nil || !review {
+		return err
+	}
+	return l.review(ctx, conn)
 }
 
-func (l *lookout) probe(ctx context.Context) error {
-	var maximum int64
-	var obstacle, writer string
-	blocked := l.held != 0 && l.now()-l.heldSince >= blockedAfter
-	err := l.connect(ctx, func(ctx context.Context, owner *sqlfence.Owner, conn *sql.Conn) (err error) {
-		maximum, obstacle, err = owner.Probe(ctx, conn, l.events, l.horizons)
-		if err == nil && blocked {
-			writer, err = owner.DescribeWriter(ctx, conn, l.horizons)
+// probe relies on the earlier inspection only while nothing suggests a migration.
+func (l *lookout) probe(ctx context.Context, owner *sqlfence.Owner, conn *sql.Conn, rows *sqlfence.Cursor) (sqlfence.Sample, error) {
+	isRecent := l.source != nil && l.now()-l.inspected < inspectEvery
+	if isRecent && l.source.Identity == l.horizons.Current().Identity {
+		sample, err := l.source.Probe(ctx, conn, l.horizons)
+		isPlausible := !sample.IsDoubtful() && rows.Highest() <= sample.Issued
+		if err != nil || isPlausible {
+			return sample, err
 		}
-		return err
-	})
-	if err != nil {
-		return fmt.Errorf("find the writers of the table %q: %w", l.events.Table, err)
 	}
-	l.missing = maximum < l.held
-	if writer != "" && l.held > l.horizons.Current().ID {
+	source, err := owner.Inspect(ctx, conn, l.events)
+	if err != nil {
+		return sqlfence.Sample{}, err
+	}
+	l.source, l.inspected = source, l.now()
+	return source.Probe(ctx, conn, l.horizons)
+}
+
+// review parks the shard, because only that report outlasts the worker and waits for a person. If the ownership has just ended for another
+// reason, the events are left for another shard to find.
+func (l *lookout) review(ctx context.Context, conn *sql.Conn) error {
+	late, err := l.source.Review(ctx, conn, l.horizons, clock.Wall())
+	if len(late) == 0 {
+		return err
+	}
+	l.shard.Log().Error("events have appeared behind the cursor", "table", l.events.Table, "ids", fmt.Sprintf("%q", late))
+	err = park(l.shard, sqlfence.ErrCursorSkipped, l.source.Skipped(late))
+	if lost, ok := errors.AsType[*worker.LostError](err); ok && lost.Reason == sqlfence.ErrCursorSkipped.Error() {
+		l.horizons.Reported(late)
+	}
+	return err
+}
+
+func (l *lookout) reportBlocker(horizon sqlfence.Horizon) {
+	if l.held <= horizon.ID || l.now()-l.heldSince < blockedAfter {
+		return
+	}
+	if writer := l.horizons.Blocker(); writer != "" {
 		detail := fmt.Sprintf("cursor %q waits for %s, which may still commit a lower id in %q; end that transaction", l.cursor, writer, l.events.Table)
 		l.shard.SetStall(l, "SHARD_CURSOR_BLOCKED", detail, l.heldSince)
 	}
-	return l.events.Refusal(obstacle)
 }
 
 // noteBatch follows a commit. It reports whether a wait has just begun, whose pauses then start again from the shortest.
@@ -124,14 +169,14 @@ func (l *lookout) noteBatch(c *Cursor) (began bool, err error) {
 	return c.held != 0 && !continues, nil
 }
 
+// forget is for a cursor that may have gone back. The next batch then follows a probe.
+func (l *lookout) forget() {
+	l.horizons.Forget()
+	l.accepted = sqlfence.Identity{}
+}
+
 func (l *lookout) endWait() {
 	if l.held != 0 {
 		l.shard.ClearStall(l)
-	}
-}
-
-func (l *lookout) forget() {
-	if l.horizons != nil {
-		l.horizons.Forget()
 	}
 }

@@ -50,7 +50,9 @@ func (c *call) mayHaveIdled(err error) bool {
 
 // retriable reports whether the attempt has certainly not committed, and another could.
 func (a attempt) retriable(dialect sqlfence.Dialect, err error) bool {
-	for _, final := range []error{ErrCommitUnknown, shards.ErrNotOwner, sqlfence.ErrUnavailable, sqlfence.ErrCursorLost, errClaimBlocked, context.Canceled} {
+	for _, final := range []error{
+		ErrCommitUnknown, shards.ErrNotOwner, sqlfence.ErrUnavailable, sqlfence.ErrCursorLost, sqlfence.ErrCursorUnsafe, errClaimBlocked, context.Canceled,
+	} {
 		if errors.Is(err, final) {
 			return false
 		}

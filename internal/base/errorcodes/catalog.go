@@ -662,8 +662,18 @@ var catalog = []section{
 		},
 		{
 			"SHARD_CURSOR_UNSAFE",
-			"Weir cannot tell when the ids of a cursor's table are settled, so the cursor could skip events.",
+			"Weir cannot prove when the ids of a cursor's table are settled, so the cursor could skip events.",
 			"Follow the message, or take the ids from a [counter](shards/cursors.md#ids-from-a-counter).",
+		},
+		{
+			"SHARD_CURSOR_AHEAD",
+			"The ids have started again, or the table is another one, so new events would lie behind a cursor. The shard is parked.",
+			"[Follow the message](shards/cursors.md#if-the-ids-start-again), and then run `weir group resume --failed`.",
+		},
+		{
+			"SHARD_CURSOR_SKIPPED",
+			"Events have appeared behind a cursor, and may never be handled. The shard that has found them is parked.",
+			"[Insert those events again](shards/cursors.md#if-an-event-appears-behind-the-cursor), correct their producer, and run `weir group resume --failed`.",
 		},
 		{
 			"SHARD_CURSOR_BLOCKED",

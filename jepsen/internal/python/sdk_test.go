@@ -113,14 +113,17 @@ func TestThePackageInstallsFromAWheelAndPassesItsTests(t *testing.T) {
 			require.NoError(t, pytest.Run())
 		})
 	}
-	start("with databases", withDatabases,
-		"POSTGRES_URL="+database.New(t, database.PostgreSQL).URL(), "MYSQL_URL="+database.New(t, database.MariaDB).URL())
-	second, err := database.Start(context.Background(), database.PostgreSQL)
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, second.Stop()) })
-	db, err := second.Create(t.Context(), "others")
-	require.NoError(t, err)
-	start("others", others, "POSTGRES_URL="+db.URL())
+	ownPostgres := func(options database.Options) string {
+		server, err := database.StartWith(context.Background(), database.PostgreSQL, options)
+		require.NoError(t, err)
+		t.Cleanup(func() { require.NoError(t, server.Stop()) })
+		db, err := server.Create(t.Context(), "own")
+		require.NoError(t, err)
+		return db.URL()
+	}
+	start("with databases", withDatabases, "POSTGRES_URL="+database.New(t, database.PostgreSQL).URL(),
+		"MYSQL_URL="+database.New(t, database.MariaDB).URL(), "POSTGRES_TO_CRASH_URL="+ownPostgres(database.Options{Crashable: true}))
+	start("others", others, "POSTGRES_URL="+ownPostgres(database.Options{}))
 }
 
 // testFiles divides the package's tests by whether they use the fixture store or the address of a database.

@@ -147,7 +147,7 @@ class Store:
             self.plain(f"CREATE TABLE {table} (id BIGINT)")
             self.plain(f"INSERT INTO {table} VALUES (1000000)")
             self._has_events = True
-        return {"table": table, "column": "id"}
+        return {"table": table, "column": "id", "counter": table}
 
     def insert(self, value):
         return f"INSERT INTO {self.table} VALUES ({value})"

@@ -12,7 +12,7 @@ import weir
 import weir.sql
 from weir._shard import ownership_of
 from weir._sql import lookout
-from weir._sql.horizon import Horizon, Horizons, Sighting
+from weir._sql.horizon import Horizons, Identity, Sample
 from weir.testing import eventually
 
 on_postgres = pytest.mark.parametrize("store", ["psycopg2", "psycopg"], indirect=True)
@@ -154,11 +154,12 @@ def test_a_cursor_forgets_its_horizon_after_a_restore(store, events):
     def restore():
         if store.values() and not restored.is_set():
             first("DELETE FROM {0}", f"DELETE FROM {store.table}")
-            first(f"UPDATE weir_shard_cursor SET last_id = 0 WHERE group_name = '{store.group}'", "BEGIN", PRODUCE)
-            store.plain(f"INSERT INTO {events} VALUES (3)")
+            first(f"UPDATE weir_shard_cursor SET last_id = 0 WHERE group_name = '{store.group}' AND shard_count > 0")
+            first("SELECT setval('{0}_id_seq', 1, false)", "BEGIN", PRODUCE)
+            store.plain(f"INSERT INTO {events} VALUES (setval('{events}_id_seq', 3))")
             restored.set()
 
-    store.plain(f"INSERT INTO {events} VALUES (1), (2), (3)")
+    store.plain(f"INSERT INTO {events} SELECT FROM generate_series(1, 3)")
     with session(store, events) as first, following(store, events, store.shard(1), restore) as assert_held_back:
         assert restored.wait(60)
         assert_held_back()
@@ -172,7 +173,8 @@ def test_a_cursor_uses_no_horizon_of_another_server(store, events):
 
     def fail_over():
         if not failed_over.is_set():
-            lookout._horizons[store.db][events, "id"].current = Horizon(4, server=1)
+            horizons = lookout._horizons[store.db][events, "id", ""]
+            see(horizons, 4, server=1, identity=horizons.current.identity)
             first("BEGIN", PRODUCE)
             store.plain(PRODUCE.format(events))
             failed_over.set()
@@ -204,12 +206,13 @@ def test_a_cursor_rejects_an_id_that_its_table_lacks_and_a_second_table(store, e
 
 
 # The definition of a column, and a part of the refusal, or None if it is accepted.
-ANY_DATABASE = {"BIGINT PRIMARY KEY": None, "INT DEFAULT 0": None, "TEXT": "not an integer"}
+ANY_DATABASE = {"BIGINT PRIMARY KEY": "name that table", "INT DEFAULT 0": "name that table", "TEXT": "not an integer"}
 COLUMNS = {
     "psycopg2": {
         "serial": None, "int GENERATED ALWAYS AS IDENTITY": None, "bigint DEFAULT txid_current()": "computes",
         "int GENERATED ALWAYS AS IDENTITY (CACHE 20)": "CACHE 1", "int GENERATED ALWAYS AS IDENTITY (CYCLE)": "CYCLE",
         "int GENERATED ALWAYS AS IDENTITY (INCREMENT -1)": "descends",
+        "int GENERATED ALWAYS AS IDENTITY (INCREMENT 50)": "INCREMENT BY 1",
     },
     "pymysql": {"SERIAL": "AUTO_INCREMENT", "BIGINT DEFAULT (uuid_short())": "computes"},
     "sqlite3": {"INTEGER PRIMARY KEY": "reuses", "INTEGER PRIMARY KEY AUTOINCREMENT": None},
@@ -218,10 +221,10 @@ COLUMNS = {
 
 @pytest.mark.parametrize("store", list(COLUMNS), indirect=True)
 def test_a_cursor_refuses_a_table_whose_ids_it_cannot_trust(store):
-    def check(table, column, refusal):
-        pattern = refusal and f"^SHARD_CURSOR_UNSAFE.*{refusal}.*UPDATE event_counter"
+    def check(table, column, refusal, counter=""):
+        pattern = refusal and f"^SHARD_CURSOR_UNSAFE.*{refusal}"
         with pytest.raises(weir.WeirError if refusal else Consumed, match=pattern):
-            store.db.consume(store.shard(1), "c", stop, table=table, column=column)
+            store.db.consume(store.shard(1), "c", stop, table=table, column=column, counter=counter)
 
     for n, (definition, refusal) in enumerate({**ANY_DATABASE, **COLUMNS[store.driver]}.items()):
         store.plain(f"CREATE TABLE {store.table}_{n} (id {definition})")
@@ -235,11 +238,13 @@ def test_a_cursor_refuses_a_table_whose_ids_it_cannot_trust(store):
     quoted = f"`{odd}`" if store.driver == "pymysql" else '"' + odd.replace('"', '""') + '"'
     schema = {"psycopg2": "'public'", "pymysql": "DATABASE()", "sqlite3": "'main'"}[store.driver]
     store.plain(f"CREATE TABLE {quoted} ({quoted} INT)")
-    check(f"{store.plain(f'SELECT {schema}')[0]}.{odd}", odd, None)
+    check(f"{store.plain(f'SELECT {schema}')[0]}.{odd}", odd, None, counter=odd)
 
 
-def see(horizons, maximum, *writers, server=1):
-    horizons.end_probe(horizons.version, server, Sighting(maximum, frozenset(writers)))
+def see(horizons, maximum, *writers, server=1, identity=Identity(), version=None):
+    version = horizons.version if version is None else version
+    passed, gaps = horizons.end_probe(Sample(maximum, maximum, identity, server, False, frozenset(writers), version))
+    gaps.end_scan(passed, [passed])
     return horizons.current.id
 
 
@@ -264,8 +269,7 @@ def test_the_horizon_ignores_a_probe_that_another_has_overtaken():
     h = Horizons()
     slow = h.version
     see(h, 7, "1@a")
-    h.end_probe(slow, 1, Sighting(7, frozenset()))
-    assert h.current.id == 0
+    assert see(h, 7, version=slow) == 0
 
 
 def test_the_horizon_remembers_little_behind_a_long_writer():

@@ -24,7 +24,8 @@ type Cursor struct {
 	// Origin tells this cursor from one of the same name that was created after its loss.
 	Origin string
 
-	lowest Position // of Inherited
+	lowest   Position     // of Inherited
+	furthest inheritedRow // likewise
 	// lossAccepted means that an administrator has inserted anyOrigin.
 	lossAccepted bool
 
@@ -53,6 +54,9 @@ func (o *Owner) OpenCursor(ctx context.Context, conn *sql.Conn, name, origin str
 		return nil, fmt.Errorf("open cursor %q: %w", name, err)
 	}
 	c.lowest = c.Inherited.Lowest(o.Keys)
+	if rows := c.Inherited.highestFirst(); len(rows) > 0 {
+		c.furthest = rows[0]
+	}
 	if c.Start().Compare(o.reachedEarlier(c.table, name)) < 0 {
 		return nil, o.tableReplaced(cursorTableName)
 	}
@@ -90,9 +94,9 @@ func (c *Cursor) Advance(ctx context.Context, tx Tx, to Position, within Horizon
 	more["new_sequence"] = strconv.FormatInt(to.Sequence, 10)
 	more["new_id"] = strconv.FormatInt(to.ID, 10)
 	statement := cursorAdvance + cursorUnchanged
-	if within.server != 0 {
+	if within.server != 0 && c.owner.Dialect == PostgreSQL { // MySQL's replicas could evaluate such a condition again, with another result
 		statement += eventsSameServer
-		more["server"], more["started"] = eventsServer, strconv.FormatInt(within.server, 10)
+		more["server"], more["started"] = serverPostgres, strconv.FormatInt(within.server, 10)
 	}
 	rows, err := tx.Exec(ctx, c.owner.expand(statement, more))
 	return c.unmoved(rows == 1, err)

@@ -1,7 +1,6 @@
 package sqlfence
 
 import (
-	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -13,24 +12,23 @@ import (
 // So a probe reads the highest visible id, and afterwards the transactions that have such a lock. Once those writers have ended, no id up to
 // that maximum can still appear, and it becomes the horizon.
 //
+// A counter's ids commit in order, so there is no writer to wait for. They need the horizon all the same, because MariaDB does not take a
+// snapshot atomically: one can have id 8 and lack 7, and only a later one is sure to have both.
+//
 // Invariant: a snapshot that is taken after Horizons.Current has returned sees every event up to that horizon that will ever commit.
+// cursor_gaps.go checks that.
 
-const (
-	// probeGap is the time for which one shard's probe also serves the others. A read of pg_locks briefly blocks the server's lock manager.
-	probeGap = 5 * time.Millisecond
-	// staleAfter is the time without a probe in which a dump may have been restored.
-	staleAfter = time.Second
-)
+// staleAfter is the time without a probe in which the database may have gone back.
+const staleAfter = time.Second
 
-// Horizon is the highest id that a transaction may take.
+// Horizon is the highest id that a transaction may take, with what the latest probe has seen.
 type Horizon struct {
-	ID int64
-	// server is when the server started for which this holds, or 0 if it holds for any.
+	ID       int64
+	Issued   int64
+	Identity Identity
+	// server tells the server for which this holds from its successor, or is 0.
 	server int64
 }
-
-// NoHorizon is for tables whose ids become visible in order.
-func NoHorizon() Horizon { return Horizon{ID: math.MaxInt64} }
 
 // writer is a transaction, as PID@VIRTUALTRANSACTION. It loses its pid when it is prepared for a two-phase commit.
 type writer string
@@ -51,25 +49,43 @@ type Horizons struct {
 	// pending has rising maxima. Each has more writers than the one before it, so the list is no longer than the number of writers.
 	pending []sighting
 	// version counts the changes. Of two probes that overlap, nobody knows which has read the locks later, so only the first to end counts.
-	version uint64
-	probed  time.Time
+	version          uint64
+	probed, reviewed time.Time
+	consumers        int
+	gaps             gaps
+
+	// description is that of the writer described. wanted means that a shard has asked for it since the last.
+	described   writer
+	description string
+	wanted      bool
 }
 
 // Current returns the horizon for a transaction that has yet to begin.
 func (h *Horizons) Current() Horizon {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.current
+	current := h.current
+	current.ID = min(current.ID, h.gaps.scanned)
+	return current
 }
 
-// TakeTurn reports whether a probe is due, and if so, leaves it to the caller.
-func (h *Horizons) TakeTurn(now time.Time) bool {
+// TakeTurn reports whether no shard has begun a probe within the pause, and if so, leaves one to the caller.
+func (h *Horizons) TakeTurn(now time.Time, pause time.Duration) bool {
+	return h.takeTurn(&h.probed, now, pause)
+}
+
+// TakeReview is TakeTurn for [Source.Review].
+func (h *Horizons) TakeReview(now time.Time, pause time.Duration) bool {
+	return h.takeTurn(&h.reviewed, now, pause)
+}
+
+func (h *Horizons) takeTurn(last *time.Time, now time.Time, pause time.Duration) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if now.Sub(h.probed) < probeGap {
+	if now.Sub(*last) < pause {
 		return false
 	}
-	h.probed = now
+	*last = now
 	return true
 }
 
@@ -77,19 +93,38 @@ func (h *Horizons) TakeTurn(now time.Time) bool {
 // horizon that others are following.
 func (h *Horizons) Join(now time.Time) {
 	h.mu.Lock()
-	stale := now.Sub(h.probed) >= staleAfter
-	h.probed = now
-	h.mu.Unlock()
-	if stale {
-		h.Forget()
+	defer h.mu.Unlock()
+	if h.consumers == 0 {
+		h.forget()
+		h.reviewed = now
+	} else if now.Sub(h.probed) >= staleAfter {
+		h.lower()
 	}
+	h.probed = now
+	h.consumers++
 }
 
-// Forget is for a database that may have gone back in time, and would then issue ids below the horizon again.
+// Leave follows each Join.
+func (h *Horizons) Leave() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.consumers--
+}
+
+// Forget is for a database that may have gone back in time. It would then issue ids below the horizon again, and rightly fill gaps.
 func (h *Horizons) Forget() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.current, h.pending = Horizon{}, nil
+	h.forget()
+}
+
+func (h *Horizons) forget() {
+	h.lower()
+	h.gaps = gaps{era: h.gaps.era + 1}
+}
+
+func (h *Horizons) lower() {
+	h.current.ID, h.pending = 0, nil
 	h.version++
 }
 
@@ -99,16 +134,25 @@ func (h *Horizons) beginProbe() (version uint64) {
 	return h.version
 }
 
-func (h *Horizons) endProbe(version uint64, server int64, seen sighting) {
+// endProbe returns the settled ids whose gaps are not known yet. The range may be empty.
+func (h *Horizons) endProbe(s Sample) (unscanned Range, era uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if version != h.version {
-		return
+	if s.version == h.version {
+		h.version++
+		switch {
+		case s.server != h.current.server || s.identity.Place != h.current.Identity.Place:
+			h.forget()
+		case s.identity != h.current.Identity || s.Maximum < h.highest():
+			h.lower()
+		}
+		h.current.Issued, h.current.Identity, h.current.server = s.Issued, s.identity, s.server
+		h.settle(sighting{s.Maximum, s.writers})
 	}
-	h.version++
-	if server != h.current.server || seen.maximum < h.highest() {
-		h.current, h.pending = Horizon{server: server}, nil
-	}
+	return Range{h.gaps.scanned + 1, h.current.ID}, h.gaps.era
+}
+
+func (h *Horizons) settle(seen sighting) {
 	earlier := h.pending
 	if seen.maximum > h.highest() {
 		earlier = append(earlier, seen)
@@ -144,12 +188,29 @@ func stillOpen(earlier, present []writer) []writer {
 	})
 }
 
-// oldestWriter returns one of the writers for which the horizon has waited longest.
-func (h *Horizons) oldestWriter() (w writer, found bool) {
+// Blocker describes one of the writers for which the horizon has waited longest. It returns nothing until a probe has followed the first call.
+func (h *Horizons) Blocker() string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if len(h.pending) == 0 {
-		return "", false
+	h.wanted = len(h.pending) > 0
+	if !h.wanted || h.pending[0].writers[0] != h.described {
+		return ""
 	}
-	return h.pending[0].writers[0], true
+	return h.description
+}
+
+func (h *Horizons) writerToDescribe() writer {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if !h.wanted || len(h.pending) == 0 {
+		return ""
+	}
+	h.wanted = false
+	return h.pending[0].writers[0]
+}
+
+func (h *Horizons) noteDescription(w writer, description string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.described, h.description = w, description
 }

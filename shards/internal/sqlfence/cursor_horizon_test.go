@@ -9,7 +9,8 @@ import (
 )
 
 func (h *Horizons) see(server, maximum int64, writers ...writer) int64 {
-	h.endProbe(h.beginProbe(), server, sighting{maximum, writers})
+	passed, era := h.endProbe(Sample{Maximum: maximum, server: server, writers: writers, version: h.beginProbe()})
+	h.endScan(era, passed, []Range{passed})
 	return h.Current().ID
 }
 
@@ -52,8 +53,8 @@ func TestHorizonIgnoresAProbeThatAnotherHasOvertaken(t *testing.T) {
 	var h Horizons
 	slow := h.beginProbe()
 	h.see(1, 7, "1@a")
-	h.endProbe(slow, 1, sighting{maximum: 7})
-	require.Zero(t, h.Current().ID)
+	passed, _ := h.endProbe(Sample{Maximum: 7, server: 1, version: slow})
+	require.Zero(t, passed.High)
 }
 
 func TestHorizonRemembersLittleBehindALongWriter(t *testing.T) {

@@ -18,6 +18,9 @@ func (p Position) Compare(other Position) int {
 	return cmp.Or(cmp.Compare(p.Sequence, other.Sequence), cmp.Compare(p.ID, other.ID))
 }
 
+// Leading returns the value of the column of [Events].
+func (p Position) Leading() int64 { return cmp.Or(p.Sequence, p.ID) }
+
 // Positions holds the cursor rows of other counts that overlap a shard, by count and then by number. Each says that the events of its
 // keys are handled up to its position. That stays true whoever owns the keys later, so a key's position is the highest of its rows.
 type Positions map[uint64]map[uint64]Position

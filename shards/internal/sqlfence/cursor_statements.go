@@ -59,9 +59,9 @@ const (
 	clockSQLite   = `SELECT CAST(round((julianday('now') - 2440587.5) * 86400000) AS INTEGER)`
 )
 
-// These statements read the table of events and its writers. The same page has them.
+// These statements inspect the table of events. The same page has them.
 const (
-	eventsPostgresCatalog = `WITH RECURSIVE below(id) AS (
+	eventsPostgresInspect = `WITH RECURSIVE below(id) AS (
   SELECT to_regclass(${table_text})::oid UNION SELECT inhrelid FROM pg_inherits JOIN below ON inhparent = id
 ), above(id) AS (
   SELECT to_regclass(${table_text})::oid UNION SELECT inhparent FROM pg_inherits JOIN above ON inhrelid = id
@@ -87,43 +87,71 @@ const (
     WHEN seqcache > 1 THEN concat('sessions cache its ids, so run ALTER SEQUENCE ', seqrelid::regclass, ' CACHE 1')
     WHEN seqcycle THEN concat('its ids can start again, so run ALTER SEQUENCE ', seqrelid::regclass, ' NO CYCLE')
     WHEN seqincrement < 0 THEN 'its sequence descends'
+    WHEN seqincrement > 1 THEN concat('producers can reserve blocks of its ids, so make them draw each id, and run ALTER SEQUENCE ',
+      seqrelid::regclass, ' INCREMENT BY 1')
+    WHEN seqstart < 1 THEN concat('a cursor never reads ids below 1, so run ALTER SEQUENCE ', seqrelid::regclass, ' START WITH 1')
     WHEN relpersistence <> 'p' THEN 'its sequence is unlogged, and starts again after a crash'
     WHEN count(*) OVER () > 1 THEN 'it has several sequences'
+    WHEN NOT has_sequence_privilege(seqrelid, 'SELECT') THEN concat('the worker cannot read its sequence, so run GRANT SELECT ON ',
+      seqrelid::regclass, ' TO ', quote_ident(current_user))
   END FROM sequences
   UNION ALL SELECT 'the table or the column does not exist' WHERE NOT EXISTS (TABLE columns)
-)`
-
-	eventsPostgresInspect = `SELECT obstacle FROM obstacles WHERE obstacle IS NOT NULL`
+)
+SELECT coalesce((SELECT min(obstacle) FROM obstacles), ''), coalesce(min(seqrelid::regclass::text), ''),
+  (SELECT concat(system_identifier, '/', to_regclass('weir_shard_cursor')::oid) FROM pg_control_system()),
+  concat((SELECT concat(relnamespace, '.', relname) FROM pg_class WHERE oid = to_regclass(${table_text})), '/',
+    coalesce(to_regclass(nullif(${counter_text}, ''))::oid, min(seqrelid))),
+  coalesce(min(pg_relation_filenode(seqrelid)), 0)::bigint,
+  (SELECT coalesce(string_agg(attrelid::text, ', '), '') FROM (SELECT attrelid FROM columns UNION SELECT seqrelid FROM sequences) AS r)
+FROM sequences`
 
 	eventsMySQLInspect = `SELECT coalesce(min(CASE
   WHEN (SELECT min(table_type) FROM information_schema.tables WHERE table_schema = ${schema_text}
     AND table_name = ${table_text}) = 'VIEW' THEN 'a view hides the source of its ids, so name an ordinary table'
   WHEN data_type NOT IN ('tinyint', 'smallint', 'mediumint', 'int', 'bigint') THEN 'the column is not an integer'
-  WHEN extra LIKE '%auto_increment%' THEN 'ids from AUTO_INCREMENT can commit out of order'
+  WHEN extra LIKE '%auto_increment%' THEN 'ids from AUTO_INCREMENT can commit out of order, so take them from a counter'
   WHEN extra LIKE '%GENERATED%' OR nullif(column_default, 'NULL') REGEXP '[^0-9]' THEN 'its default computes the ids'
-  ELSE '' END), 'the table or the column does not exist')
+  ELSE '' END), 'the table or the column does not exist'), '' AS sequence_name,
+  CONCAT_WS('/', @@server_id, (SELECT UNIX_TIMESTAMP(min(create_time)) FROM information_schema.tables
+    WHERE table_schema = DATABASE() AND table_name = 'weir_shard_cursor')),
+  CONCAT_WS('/', min(table_schema), min(table_name), (SELECT UNIX_TIMESTAMP(min(create_time)) FROM information_schema.tables
+    WHERE table_schema = ${counter_schema_text} AND table_name = ${counter_text})), 0 AS version, '' AS relations
 FROM information_schema.columns
 WHERE table_schema = ${schema_text} AND table_name = ${table_text} AND column_name = ${column_text}`
 
-	eventsSQLiteInspect = `SELECT coalesce(min(CASE
-  WHEN t.type = 'view' THEN 'a view hides the source of its ids, so name an ordinary table'
-  WHEN c.type NOT LIKE '%INT%' THEN 'the column is not an integer'
-  WHEN c.hidden OR nullif(c.dflt_value, 'NULL') GLOB '*[^0-9]*' THEN 'its default computes the ids'
-  WHEN c.pk AND NOT EXISTS (SELECT 1 FROM pragma_index_list(t.name, ${schema_text}) WHERE origin = 'pk')
-    AND upper(t.sql) NOT GLOB '*[^A-Z0-9_]AUTOINCREMENT[^A-Z0-9_]*'
-    THEN 'SQLite reuses the ids of deleted rows, so declare it as INTEGER PRIMARY KEY AUTOINCREMENT'
-  ELSE '' END), 'the table or the column does not exist')
-FROM ${schema}.sqlite_master t, pragma_table_xinfo(t.name, ${schema_text}) c
-WHERE t.name = ${table_text} COLLATE NOCASE AND c.name = ${column_text} COLLATE NOCASE`
+	eventsSQLiteInspect = `WITH found AS (
+  SELECT t.name, t.type AS kind, c.type, c.hidden, c.dflt_value, upper(t.sql) GLOB '*[^A-Z0-9_]AUTOINCREMENT[^A-Z0-9_]*' AS counts,
+    c.pk AND NOT EXISTS (SELECT 1 FROM pragma_index_list(t.name, ${schema_text}) WHERE origin = 'pk') AS is_rowid
+  FROM ${schema}.sqlite_master t, pragma_table_xinfo(t.name, ${schema_text}) c
+  WHERE t.name = ${table_text} COLLATE NOCASE AND c.name = ${column_text} COLLATE NOCASE
+)
+SELECT coalesce(min(CASE
+  WHEN kind = 'view' THEN 'a view hides the source of its ids, so name an ordinary table'
+  WHEN type NOT LIKE '%INT%' THEN 'the column is not an integer'
+  WHEN hidden OR nullif(dflt_value, 'NULL') GLOB '*[^0-9]*' THEN 'its default computes the ids'
+  WHEN is_rowid AND NOT counts THEN 'SQLite reuses the ids of deleted rows, so declare it as INTEGER PRIMARY KEY AUTOINCREMENT'
+  ELSE '' END), 'the table or the column does not exist'), iif(min(is_rowid), 'sqlite_sequence', ''),
+  '' AS place, lower(${schema_text} || '.' || coalesce(min(name), '')), 0 AS version, '' AS relations
+FROM found`
+)
 
-	eventsServer = `(extract(epoch FROM pg_postmaster_start_time()) * 1000000)::bigint`
+// These statements read the ids of events, and their writers. The same page has them.
+const (
+	issuedByCounter  = `SELECT coalesce(max(c.${column}), 0) FROM ${counter} AS c`
+	issuedByPostgres = `SELECT last_value - (NOT is_called)::int FROM ${sequence_name}`
+	issuedBySQLite   = `SELECT coalesce(max(seq), 0) FROM ${schema}.sqlite_sequence WHERE name = ${table_text} COLLATE NOCASE`
 
-	eventsProbe = `SELECT coalesce((SELECT min(obstacle) FROM obstacles), ''), ${server},
-  (SELECT coalesce(max(e.${column}), 0)::bigint FROM ${table} AS e),
+	serverPostgres = `((extract(epoch FROM pg_postmaster_start_time())
+  + coalesce(extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()), 0)) * 1000000)::bigint`
+
+	eventsProbe = `SELECT (SELECT coalesce(max(e.${column}), 0) FROM ${table} AS e), (${issued}) AS issued, ${server} AS server`
+
+	eventsPostgresProbe = `,
+  to_regclass(${table_text})::oid NOT IN (${relations}) OR (SELECT coalesce(min(pg_relation_filenode(seqrelid)), 0)::bigint
+    FROM pg_sequence WHERE seqrelid IN (${relations})) <> ${version} AS changed,
   (SELECT coalesce(string_agg(DISTINCT concat(pid, '@', virtualtransaction), ' '), '') FROM pg_locks
-   WHERE locktype = 'relation' AND mode = 'RowExclusiveLock'
-   AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
-   AND relation IN (SELECT attrelid FROM columns UNION ALL SELECT seqrelid FROM sequences))`
+   WHERE locktype = 'relation' AND mode = 'RowExclusiveLock' AND relation IN (${relations})
+   AND database = (SELECT oid FROM pg_database WHERE datname = current_database())) AS writers`
 
 	eventsSameServer = ` AND ${server} = ${started}`
 
@@ -134,4 +162,17 @@ UNION ALL SELECT concat('the prepared transaction ', quote_literal(gid), ' (user
   ', prepared ', floor(extract(epoch FROM now() - prepared)), ' s ago)')
 FROM pg_prepared_xacts JOIN pg_locks ON transactionid = transaction
 WHERE concat(pid, '@', virtualtransaction) = ${writer}`
+
+	eventsNewestBehind = `SELECT ${may_be_new} FROM ${table} AS e WHERE e.${column} <= ${id} ORDER BY e.${column} DESC LIMIT 1`
+
+	eventsSinceSequenceChanged = `age(e.xmin) <= (SELECT min(age(xmin)) FROM pg_class WHERE oid IN (${relations}) AND relkind = 'S')`
+
+	eventsRuns = `SELECT min(id), max(id), count(*) FROM (
+  SELECT id, id - dense_rank() OVER (ORDER BY id) AS run
+  FROM (SELECT e.${column} AS id FROM ${table} AS e WHERE ${ranges} ORDER BY e.${column} DESC LIMIT ${limit}) AS newest
+) AS ranked GROUP BY run ORDER BY 1`
+
+	eventsInRange = `e.${column} BETWEEN ${low} AND ${high}`
+
+	eventsLowest = `SELECT coalesce(min(e.${column}), 0) FROM ${table} AS e WHERE e.${column} > 0`
 )

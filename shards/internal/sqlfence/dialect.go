@@ -86,8 +86,8 @@ type querier interface {
 }
 
 // query scans each result row into the fields of a T.
-func query[T any](ctx context.Context, q querier, statement string, fields func(*T) []any) (all []T, err error) {
-	rows, err := q.QueryContext(ctx, statement)
+func query[T any](ctx context.Context, q querier, statement string, fields func(*T) []any, args ...any) (all []T, err error) {
+	rows, err := q.QueryContext(ctx, statement, args...)
 	if err != nil {
 		return nil, err
 	}

@@ -49,7 +49,7 @@ func TestReferenceOfTroubleshootingWithPostgreSQL(t *testing.T) {
 			s.work("w1", polling(db, "INSERT INTO orders VALUES (1)"))
 		},
 		"SHARD_CURSOR_BLOCKED": func(s *stage, db *sql.DB) {
-			importer, err := s.withEvents(db, "bigserial").BeginTx(s.t.Context(), nil)
+			importer, err := s.withEvents(db, "bigserial PRIMARY KEY").BeginTx(s.t.Context(), nil)
 			require.NoError(s.t, err)
 			_, err = importer.Exec("SET LOCAL application_name = importer; INSERT INTO events DEFAULT VALUES")
 			require.NoError(s.t, err)

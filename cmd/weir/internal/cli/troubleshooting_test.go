@@ -174,19 +174,23 @@ func polling(db *sql.DB, statements ...string) shards.Handler {
 	})
 }
 
+const autoincrement = "INTEGER PRIMARY KEY AUTOINCREMENT"
+
 // withEvents creates the table that consuming names.
-func (s *stage) withEvents(db *sql.DB, idType string) *sql.DB {
-	s.exec(db, "CREATE TABLE events (id "+idType+" PRIMARY KEY)")
+func (s *stage) withEvents(db *sql.DB, definition string) *sql.DB {
+	s.exec(db, "CREATE TABLE events (id "+definition+")")
 	return db
 }
 
-// consuming takes the events with the given ids in each transaction of shard 2.
+// consuming takes the events with the given ids in shard 2.
 func consuming(db *sql.DB, ids ...int64) shards.Handler {
 	return inShard2(func(ctx context.Context, s *shards.Shard) error {
 		events := shardsql.Events{Table: "events", Column: "id"}
 		return shardsql.Consume(ctx, db, s, "billing", events, func(_ context.Context, _ *sql.Tx, cursor *shardsql.Cursor) error {
 			for _, id := range ids {
-				cursor.Take(2, shardsql.Position{ID: id})
+				if id > cursor.After().ID {
+					cursor.Take(2, shardsql.Position{ID: id})
+				}
 			}
 			return nil
 		})
@@ -387,12 +391,26 @@ var problemIncidents = map[string]func(*stage){
 	},
 	"SHARD_CURSOR_LOST": func(s *stage) {
 		db := s.sqlite()
-		s.work("w1", consuming(s.withEvents(db, "BIGINT")))
+		s.work("w1", consuming(s.withEvents(db, autoincrement)))
 		time.Sleep(5 * time.Second)
 		s.exec(db, "DELETE FROM weir_shard_cursor")
 	},
-	"SHARD_CURSOR_MISUSED": func(s *stage) { s.work("w1", consuming(s.withEvents(s.sqlite(), "BIGINT"), 8, 7)) },
-	"SHARD_CURSOR_UNSAFE":  func(s *stage) { s.work("w1", consuming(s.withEvents(s.sqlite(), "INTEGER"))) },
+	"SHARD_CURSOR_MISUSED": func(s *stage) { s.work("w1", consuming(s.withEvents(s.sqlite(), autoincrement), 8, 7)) },
+	"SHARD_CURSOR_UNSAFE":  func(s *stage) { s.work("w1", consuming(s.withEvents(s.sqlite(), "BIGINT PRIMARY KEY"))) },
+	"SHARD_CURSOR_AHEAD": func(s *stage) {
+		db := s.withEvents(s.sqlite(), autoincrement)
+		s.exec(db, "INSERT INTO events VALUES (5000)")
+		s.work("w1", consuming(db, 5000))
+		time.Sleep(5 * time.Second)
+		s.exec(db, "DELETE FROM events; DELETE FROM sqlite_sequence; INSERT INTO events DEFAULT VALUES")
+	},
+	"SHARD_CURSOR_SKIPPED": func(s *stage) {
+		db := s.withEvents(s.sqlite(), autoincrement)
+		s.exec(db, "INSERT INTO events VALUES (1), (51)")
+		s.work("w1", consuming(db, 1, 51))
+		time.Sleep(5 * time.Second)
+		s.exec(db, "INSERT INTO events VALUES (2), (3), (4), (17)")
+	},
 }
 
 // serverIncidents are staged in real time, by a test with the tag full. pythonIncidents are not checked here.

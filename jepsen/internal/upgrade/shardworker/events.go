@@ -34,6 +34,9 @@ func consume(
 		events := reflect.New(next).Elem()
 		events.FieldByName("Table").SetString("key_events")
 		events.FieldByName("Column").SetString("id")
+		if counter := events.FieldByName("Counter"); counter.IsValid() { // not up to release 0.7.0
+			counter.SetString("key_events")
+		}
 		arguments = append(arguments, events)
 	}
 	err, _ := reflect.TypeAssert[error](function.Call(append(arguments, reflect.ValueOf(fn), reflect.ValueOf(option)))[0])

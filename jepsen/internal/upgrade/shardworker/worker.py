@@ -37,6 +37,8 @@ def handler(database: dict[str, str]) -> Callable[[weir.Shard], None]:
     db = weir.sql.Database(lambda: connect(database))
     takes_table = "table" in inspect.signature(db.consume).parameters  # not up to release 0.6.0
     events: dict[str, Any] = {"table": "key_events", "column": "id"} if takes_table else {}
+    if "counter" in inspect.signature(db.consume).parameters:  # not up to release 0.7.0
+        events["counter"] = "key_events"
 
     def handle(shard: weir.Shard) -> None:
         def write(tx: Any) -> int:

@@ -66,13 +66,13 @@ class AsyncFence(Generic[H]):
 
     async def consume(
         self, shard: Shard, name: str, function: Callable[[H, Cursor], Awaitable[object]], interval: float = 1.0,
-        *, table: str, column: str, wake_on: Waker | None = None, arrive: bool = True,
+        *, table: str, column: str, counter: str = "", wake_on: Waker | None = None, arrive: bool = True,
     ) -> None:
         """Is `poll` with a cursor, which commits together with the work; see docs/shards/cursors.md."""
         batch = bridge.blocking(function)
         await self._call(partial(
-            self._fence.consume, shard, name, batch, interval, table=table, column=column, wake_on=wake_on,
-            arrive=arrive,
+            self._fence.consume, shard, name, batch, interval, table=table, column=column, counter=counter,
+            wake_on=wake_on, arrive=arrive,
         ))
 
     async def every(

@@ -54,12 +54,17 @@ def create_table(link: Link) -> str | None:
     return "its creation has succeeded"
 
 
+def insert_row(link: Link, which: dict[str, object]) -> None:
+    present = "DUPLICATE KEY UPDATE last_id = last_id" if isinstance(link, MySQL) else "CONFLICT DO NOTHING"
+    link.execute(f"{sql.INSERT} ON {present}", **which)
+
+
 class Consumer:
     def __init__(self, name: str, is_schedule: bool = False) -> None:
         if not re.fullmatch(NAME, name):
             raise misused(f"{name!r} cannot name a cursor; use 1 to 64 letters, digits, dots, hyphens or underscores")
         self._is_schedule = is_schedule
-        self._name = JOB_STORED + name if is_schedule else name
+        self.name = JOB_STORED + name if is_schedule else name
         self._listed_as = JOB_LISTED + name if is_schedule else f".{name}"
         self._use: tuple[str, str] | None = None  # the listed name and the committed origin
         self._loss_accepted = False
@@ -70,6 +75,27 @@ class Consumer:
         self._table = TableID("", 0)  # as of the same time
         self._creation: str | None = None  # the result of create_table
         self._new_origin = secrets.token_hex(8)
+
+    @property
+    def is_open(self) -> bool:
+        """Whether a transaction has read the rows, and nothing has outdated them since."""
+        return self._inherited is not None
+
+    @property
+    def predecessors(self) -> list[Keys]:
+        return list(self._inherited.rows) if self._inherited else []
+
+    @property
+    def highest(self) -> int:
+        """The highest id that any of the shard's keys has reached."""
+        return max(self._expected or Position(), self._inherited.highest if self._inherited else Position()).leading
+
+    def read_highest(self, link: Link) -> int:
+        """Reads the row of `highest` again, because the copy may be from before a failover."""
+        inherited = self._inherited.rows if self._inherited else {}
+        ahead = [keys for keys, at in inherited.items() if at.leading == self.highest]
+        which = self._values(link, ahead[0].count, [str(ahead[0].number)]) if ahead else self._own(link)
+        return max((Position(*at).leading for _, *at in link.query(sql.READ, **which)), default=0)
 
     def create_table(self, link: Link) -> None:
         self._creation = create_table(link)
@@ -86,7 +112,7 @@ class Consumer:
         if not self._inherited and not self._has_origin(link):
             return None  # the origin commits before the cluster learns of it
         if stored is None:
-            self._insert(link, self._own(link))
+            insert_row(link, self._own(link))
             return None  # the row commits first, because the function could roll it back with SQLAlchemy
         self._inherited = self._inherited or self._open(link, stored)
         cursor = Cursor(link.shard.keys, self._inherited, stored, horizon.id)
@@ -101,14 +127,16 @@ class Consumer:
         self._verify_inherited(link, self._inherited, stored)
         self._expected = last
         positions = {"sequence": stored.sequence, "id": stored.id, "new_sequence": last.sequence, "new_id": last.id}
-        statement = sql.ADVANCE + sql.UNCHANGED + (sql.SAME_SERVER if horizon.server else "")
+        # MySQL's replicas could evaluate a condition on the server again, with another result.
+        same_server = sql.SAME_SERVER if horizon.server and isinstance(link, PostgreSQL) else ""
+        statement = sql.ADVANCE + sql.UNCHANGED + same_server
         if not link.execute(statement, **self._own(link), **positions, server=sql.SERVER, started=horizon.server):
             raise Moved
         return cursor
 
     def note(self, shard: Shard, committed: Position) -> None:
         """The cluster learns of a schedule only after its start, so one that it knows must have a position."""
-        restore.note(shard, self._table, self._name, committed)
+        restore.note(shard, self._table, self.name, committed)
         if self._use and (committed.id or not self._is_schedule):
             ownership_of(shard).cursors.note(*self._use)
 
@@ -122,7 +150,7 @@ class Consumer:
     def _open(self, link: Link, stored: Position) -> Inherited:
         """Parks the shard if a restore has taken the cursor back."""
         inherited, self._table = self._inherit(link), restore.identify(link, TABLE)
-        if max(stored, inherited.lowest) < restore.reached_earlier(link.shard, self._table, self._name):
+        if max(stored, inherited.lowest) < restore.reached_earlier(link.shard, self._table, self.name):
             raise restore.replaced(link, TABLE)
         return inherited
 
@@ -146,7 +174,7 @@ class Consumer:
         return link.kind + self._listed_as
 
     def _values(self, link: Link, count: int, shards: Sequence[str] = ()) -> dict[str, object]:
-        return {"cursor": link.literal(self._name), "count": count, "shards": link.literals(shards)}
+        return {"cursor": link.literal(self.name), "count": count, "shards": link.literals(shards)}
 
     def _own(self, link: Link) -> dict[str, object]:
         return self._values(link, link.shard.count, [link.shard.name])
@@ -167,10 +195,6 @@ class Consumer:
             raise unreadable(TABLE, error, self._creation or "the shard has used it before") from error
         return Position(*rows[0][1:]) if rows else None
 
-    def _insert(self, link: Link, which: dict[str, object]) -> None:
-        present = "DUPLICATE KEY UPDATE last_id = last_id" if isinstance(link, MySQL) else "CONFLICT DO NOTHING"
-        link.execute(f"{sql.INSERT} ON {present}", **which)
-
     def _has_origin(self, link: Link) -> bool:
         """Verifies or chooses the origin, and returns False if it had to insert that row; see the cursor's format."""
         cursors = ownership_of(link.shard).cursors
@@ -184,7 +208,7 @@ class Consumer:
             raise self._lost(link)
         origin = origin or (found[0] if found else self._new_origin)
         if origin not in stored:
-            self._insert(link, self._values(link, -1, [origin]))
+            insert_row(link, self._values(link, -1, [origin]))
             return False
         self._use = self._listed(link), origin
         return True
@@ -196,7 +220,7 @@ class Consumer:
         )
         return restore.park(
             link, "SHARD_CURSOR_LOST",
-            f'the shard has begun the schedule "{self._name}", but the database no longer has its position; set that '
+            f'the shard has begun the schedule "{self.name}", but the database no longer has its position; set that '
             "to the end of the last handled period, in milliseconds since 1970, before "
             f"`weir group resume {link.shard.group} --failed`. To do so, run: "
             + link.expand(statement, **self._own(link)),
@@ -206,7 +230,7 @@ class Consumer:
         statement = "INSERT INTO weir_shard_cursor VALUES (${group}, ${cursor}, ${count}, ${shards}, 0, 0)"
         return restore.park(
             link, "SHARD_CURSOR_LOST",
-            f'the shard has used the cursor "{self._name}", which the database no longer has; restore the table '
+            f'the shard has used the cursor "{self.name}", which the database no longer has; restore the table '
             f"{TABLE}, or wait for a restore that is under way, and then run "
             f"`weir group resume {link.shard.group} --failed`. "
             "To handle all events again on purpose, rename the cursor before that, or apply the output of "

@@ -45,8 +45,8 @@ class Cursor:
         if self._misuse:
             raise self._misuse
         self._offered = at
-        if not self._held and (leading := at.sequence or at.id) > self._horizon:
-            self._held = leading
+        if not self._held and at.leading > self._horizon:
+            self._held = at.leading
         if self._held:
             return False
         self._last = at

@@ -5,29 +5,54 @@ open would never come back for 7. On PostgreSQL, a transaction locks the sequenc
 lock until its outcome is visible. So a probe reads the highest visible id, and afterwards the transactions that have
 such a lock. Once those writers have ended, no id up to that maximum can still appear, and it becomes the horizon.
 
+A counter's ids commit in order, so there is no writer to wait for. They need the horizon all the same, because MariaDB
+does not take a snapshot atomically: one can have id 8 and lack 7, and only a later one is sure to have both.
+
 Invariant: a snapshot that is taken after a read of `Horizons.current` sees every event up to that horizon that will
-ever commit.
+ever commit. gaps.py checks that.
 """
 
 import math
 import threading
 from typing import NamedTuple
 
-# For how long one shard's probe also serves the others. A read of pg_locks briefly blocks the server's lock manager.
-PROBE_GAP = 0.005
-# The time without a probe in which a dump may have been restored.
+from weir._sql.gaps import Gaps, Range
+
+# The time without a probe in which the database may have gone back.
 STALE_AFTER = 1.0
 
 
+class Identity(NamedTuple):
+    """Tells the ids of a table from others that reuse their numbers."""
+
+    place: str = ""  # changes with a restore or a move, which replaces the cursor together with the events
+    objects: str = ""  # the table, its column, and its sequence or counter
+    version: int = 0  # changes whenever a sequence of PostgreSQL is altered or restarted
+
+
 class Horizon(NamedTuple):
-    """The highest id that a transaction may take."""
+    """The highest id that a transaction may take, with what the latest probe has seen."""
 
     id: int = 0
-    server: int = 0  # when the server started for which this holds, or 0 if it holds for any
+    server: int = 0  # tells the server for which this holds from its successor, or is 0
+    issued: int = 0
+    identity: Identity = Identity()
 
 
-# For tables whose ids become visible in order.
+# For a schedule, whose positions are times.
 NO_HORIZON = Horizon(2**63 - 1)
+
+
+class Sample(NamedTuple):
+    """What one probe has seen."""
+
+    maximum: int  # the highest visible id
+    issued: int  # the last id that the sequence or the counter has issued
+    identity: Identity
+    server: int
+    changed: bool  # the table, since its inspection
+    writers: frozenset[str]
+    version: int  # of the horizons, before the probe
 
 
 class Sighting(NamedTuple):
@@ -51,22 +76,38 @@ class Horizons:
     """Follows one table for all shards. It is not locked during a probe, so a hung connection delays no other shard."""
 
     def __init__(self) -> None:
-        self.current = Horizon()
+        self.gaps = Gaps()
         # Counts the changes. Of two probes that overlap, nobody knows which has read the locks later, so only the first
         # to end counts.
         self.version = 0
+        self.described = ("", "")  # a writer, and its description
+        self._is_description_wanted = False
+        self._settled = Horizon()
         # The maxima rise. Each has more writers than the one before, so the list is no longer than their number.
         self._pending: list[Sighting] = []
-        self._probed = -math.inf
-        self._lock = threading.Lock()
+        self._probed = self._reviewed = -math.inf
+        self._consumers = 0
+        self._lock = threading.RLock()
 
-    def take_turn(self, now: float) -> bool:
-        """Reports whether a probe is due, and if so, leaves it to the caller."""
+    @property
+    def current(self) -> Horizon:
+        """The horizon for a transaction that has yet to begin."""
         with self._lock:
-            if now - self._probed < PROBE_GAP:
-                return False
-            self._probed = now
-            return True
+            return self._settled._replace(id=min(self._settled.id, self.gaps.scanned))
+
+    def take_turn(self, now: float, pause: float) -> bool:
+        """Reports whether no shard has begun a probe within the pause, and if so, leaves one to the caller."""
+        with self._lock:
+            if is_due := now - self._probed >= pause:
+                self._probed = now
+            return is_due
+
+    def take_review(self, now: float, pause: float) -> bool:
+        """Is `take_turn` for a review of the gaps."""
+        with self._lock:
+            if is_due := now - self._reviewed >= pause:
+                self._reviewed = now
+            return is_due
 
     def join(self, now: float) -> None:
         """Precedes a consumer's first probe.
@@ -75,40 +116,67 @@ class Horizons:
         others are following.
         """
         with self._lock:
-            is_stale = now - self._probed >= STALE_AFTER
+            if not self._consumers:
+                self.forget()
+                self._reviewed = now
+            elif now - self._probed >= STALE_AFTER:
+                self._lower()
             self._probed = now
-        if is_stale:
-            self.forget()
+            self._consumers += 1
+
+    def leave(self) -> None:
+        with self._lock:
+            self._consumers -= 1
 
     def forget(self) -> None:
-        """Is for a database that may have gone back in time, and would then issue ids below the horizon again."""
+        """Is for a database that may have gone back. It would then issue the same ids again, and rightly fill gaps."""
         with self._lock:
-            self.current, self._pending = Horizon(), []
-            self.version += 1
+            self._lower()
+            self.gaps = Gaps()
 
-    def end_probe(self, version: int, server: int, seen: Sighting) -> None:
-        """Takes the version from before the probe."""
+    def _lower(self) -> None:
+        self._settled, self._pending = self._settled._replace(id=0), []
+        self.version += 1
+
+    def end_probe(self, sample: Sample) -> tuple[Range, Gaps]:
+        """Returns the settled ids whose gaps are not known yet. The range may be empty."""
         with self._lock:
-            if version != self.version:
-                return
-            self.version += 1
-            if server != self.current.server or seen.maximum < self._highest():
-                self.current, self._pending = Horizon(0, server), []
-            earlier = [*self._pending, seen] if seen.maximum > self._highest() else self._pending
-            self._pending = []
-            for maximum, writers in earlier:
-                writers = still_open(writers, seen.writers)
-                if not writers:
-                    self.current, self._pending = Horizon(maximum, server), []
-                elif self._pending and self._pending[-1].writers == writers:
-                    self._pending[-1] = Sighting(maximum, writers)
-                else:
-                    self._pending.append(Sighting(maximum, writers))
+            if sample.version == self.version:
+                self.version += 1
+                if sample.server != self._settled.server or sample.identity.place != self._settled.identity.place:
+                    self.forget()
+                elif sample.identity != self._settled.identity or sample.maximum < self._highest():
+                    self._lower()
+                self._settled = Horizon(self._settled.id, sample.server, sample.issued, sample.identity)
+                self._settle(Sighting(sample.maximum, sample.writers))
+            return Range(self.gaps.scanned + 1, self._settled.id), self.gaps
+
+    def _settle(self, seen: Sighting) -> None:
+        earlier = [*self._pending, seen] if seen.maximum > self._highest() else self._pending
+        self._pending = []
+        for maximum, writers in earlier:
+            writers = still_open(writers, seen.writers)
+            if not writers:
+                self._settled, self._pending = self._settled._replace(id=maximum), []
+            elif self._pending and self._pending[-1].writers == writers:
+                self._pending[-1] = Sighting(maximum, writers)
+            else:
+                self._pending.append(Sighting(maximum, writers))
 
     def _highest(self) -> int:
-        return self._pending[-1].maximum if self._pending else self.current.id
+        return self._pending[-1].maximum if self._pending else self._settled.id
 
-    def oldest_writer(self) -> str | None:
-        """Returns one of the writers for which the horizon has waited longest."""
+    def _oldest_writer(self) -> str:
+        return min(self._pending[0].writers) if self._pending else ""
+
+    def blocker(self) -> str:
+        """Describes a writer for which the horizon has waited longest, once a probe has followed the first call."""
         with self._lock:
-            return min(self._pending[0].writers) if self._pending else None
+            self._is_description_wanted = bool(self._pending)
+            writer, description = self.described
+            return description if writer == self._oldest_writer() else ""
+
+    def writer_to_describe(self) -> str:
+        with self._lock:
+            is_wanted, self._is_description_wanted = self._is_description_wanted, False
+            return self._oldest_writer() if is_wanted else ""

@@ -18,6 +18,11 @@ class Position(NamedTuple):
     sequence: int = 0
     id: int = 0
 
+    @property
+    def leading(self) -> int:
+        """The value of the column by which the events are ordered first."""
+        return self.sequence or self.id
+
 
 class Inherited:
     """The cursor rows that overlap a shard. A key's position is the highest of the rows that contain it."""
@@ -26,6 +31,7 @@ class Inherited:
         self.rows = rows
         self._counts = {keys.count for keys in rows}
         self.lowest = self._lowest(shard)
+        self.highest = max(rows.values(), default=Position())
 
     def covers(self, hash: int, at: Position) -> bool:
         """Reports whether an event has been handled."""
