@@ -154,8 +154,8 @@ func (w *world) outage(d time.Duration) {
 	w.EndOutage()
 }
 
-func (w *world) running(name string) *member {
-	m := w.start(name)
+func (w *world) running() *member {
+	m := w.start("a")
 	w.Owner("g", "0")
 	time.Sleep(time.Second)
 	return m
@@ -178,7 +178,7 @@ func withEachWayToSave(t *testing.T, lease time.Duration, test func(*testing.T, 
 func TestAnOutageOfTheClusterLosesNothingThatWasAcknowledged(t *testing.T) {
 	for _, lease := range []time.Duration{500 * time.Millisecond, 2 * time.Second, shards.DefaultLease} {
 		withEachWayToSave(t, lease, func(t *testing.T, w *world, l *ledger) {
-			a := w.running("a")
+			a := w.running()
 			stop := w.increment(l, a, lease/53)
 			time.Sleep(lease)
 			w.outage(lease * 3 / 2)
@@ -196,7 +196,7 @@ func TestAnOutageOfTheClusterLosesNothingThatWasAcknowledged(t *testing.T) {
 
 func TestAnElectionCostsNoRequestAndNoSave(t *testing.T) {
 	withEachWayToSave(t, shards.DefaultLease, func(t *testing.T, w *world, l *ledger) {
-		a := w.running("a")
+		a := w.running()
 		stop := w.traffic(100*time.Millisecond, func(int) {
 			began := time.Now()
 			assert.Equal(t, "ok", w.outcome(a, "k"))
@@ -211,7 +211,7 @@ func TestAnElectionCostsNoRequestAndNoSave(t *testing.T) {
 
 func TestAServiceContinuesIfRenewalsReturnInTime(t *testing.T) {
 	withEachWayToSave(t, shards.DefaultLease, func(t *testing.T, w *world, l *ledger) {
-		a := w.running("a")
+		a := w.running()
 		stop := w.increment(l, a, 100*time.Millisecond)
 		w.outage(7 * time.Second)
 		require.Positive(t, l.total())
@@ -229,7 +229,7 @@ func TestAServiceContinuesIfRenewalsReturnInTime(t *testing.T) {
 
 func TestStateThatIsLostNeverthelessIsReportedOnceTheClusterIsBack(t *testing.T) {
 	withEachWayToSave(t, shards.DefaultLease, func(t *testing.T, w *world, l *ledger) {
-		a := w.running("a")
+		a := w.running()
 		require.Equal(t, "ok", w.outcome(a, "k"))
 		l.broken.Store(true)
 		late := make(chan string)
@@ -258,7 +258,7 @@ func TestAChangeThatCannotBeSavedInTimeHasAnUnknownOutcome(t *testing.T) {
 		inWorldOf(t, "http", 1, func(t *testing.T, w *world) {
 			l := w.ledger(shards.DefaultLease)
 			l.afterIncrement = afterIncrement
-			a := w.running("a")
+			a := w.running()
 			l.broken.Store(true)
 			time.AfterFunc(6*time.Second, func() { l.outcomes.Store(0, w.outcome(a, "k")) })
 			w.outage(15 * time.Second)
@@ -273,7 +273,7 @@ func TestACallThatCannotBeSavedInTimeIsNotConfirmed(t *testing.T) {
 	inWorldOf(t, "grpc", 1, func(t *testing.T, w *world) {
 		l := w.ledger(shards.DefaultLease)
 		w.check = func(ctx context.Context) { _ = l.Do(ctx, "k", func(context.Context, *int) error { return nil }) }
-		call := w.via(w.running("a"))
+		call := w.via(w.running())
 		l.broken.Store(true)
 		time.AfterFunc(6*time.Second, func() { l.outcomes.Store(0, call(t.Context(), "k", "id")) })
 		w.outage(15 * time.Second)
@@ -285,7 +285,7 @@ func TestARequestInFlightIsSavedBeforeItsResponse(t *testing.T) {
 	inWorldOf(t, "http", 1, func(t *testing.T, w *world) {
 		l := w.ledger(shards.DefaultLease)
 		l.afterIncrement = func(ctx context.Context, _ http.ResponseWriter) { _ = sleep(ctx, 7*time.Second) }
-		a := w.running("a")
+		a := w.running()
 		go w.BeginOutage()
 		require.Equal(t, "ok", w.outcome(a, "k"))
 		require.Equal(t, 1, l.total())
@@ -307,7 +307,7 @@ func TestTheMessagesOfAStreamAreSavedToo(t *testing.T) {
 				confirmed.Add(1)
 			}
 		}
-		go w.outcome(w.running("a"), "k")
+		go w.outcome(w.running(), "k")
 		w.outage(15 * time.Second)
 		require.Greater(t, confirmed.Load(), int64(100))
 		require.EqualValues(t, confirmed.Load(), l.total())
@@ -318,7 +318,7 @@ func TestARequestThatHangsLeavesTimeForSave(t *testing.T) {
 	inWorldOf(t, "http", 1, func(t *testing.T, w *world) {
 		l := w.ledger(shards.DefaultLease)
 		w.savedWhole(l)
-		a := w.running("a")
+		a := w.running()
 		require.Equal(t, "ok", w.outcome(a, "k"))
 		go w.outcome(a, "hang")
 		w.outage(15 * time.Second)
@@ -341,7 +341,7 @@ func TestManyKeysAreSavedAsFarAsTheStoreKeepsUp(t *testing.T) {
 					}))
 				}
 			}
-			require.Equal(t, "ok", w.outcome(w.running("a"), "k"))
+			require.Equal(t, "ok", w.outcome(w.running(), "k"))
 			w.outage(15 * time.Second)
 			time.Sleep(5 * time.Second)
 			require.Equal(t, keepsUp, l.total() == keys)
@@ -365,7 +365,7 @@ func TestInFailsafeModeEachChangeIsSavedBeforeItsResponse(t *testing.T) {
 	inWorldOf(t, "http", 1, func(t *testing.T, w *world) {
 		l := w.ledger(0)
 		w.inFailsafeMode(l)
-		a := w.running("a")
+		a := w.running()
 		stop := w.increment(l, a, 200*time.Millisecond)
 		w.outage(time.Minute)
 		require.Zero(t, l.count("not-executed")+l.count("unknown"))
