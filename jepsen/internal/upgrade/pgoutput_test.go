@@ -87,14 +87,15 @@ func continuePgoutput(t *testing.T, binary, fixture string) {
 	if m.Level < recordedMessagesLevel {
 		c.trustOldTriggers()
 	}
+	if m.Level < patternsLevel { // that release has not stored the changefeed's pattern, so the table of the unread migration has not joined
+		require.NoError(t, c.Command(t.Context(), "changefeed", "wait", pgoutputFeed, "--for", "2m"))
+		require.NoError(t, c.Command(t.Context(), "table", "add", pgoutputFeed, "--table", "public.*"))
+	}
 	c.awaitEqual(source, sink.db)
 	c.requireLevelOfPreviousRelease()
 
 	// The release's event triggers must keep working, also at the newest feature level.
 	c.upgrade()
-	if m.Level < patternsLevel { // that release has not stored the changefeed's pattern
-		require.NoError(t, c.Command(t.Context(), "table", "add", pgoutputFeed, "--table", "public.*"))
-	}
 	migrate(t, source, "old_triggers")
 	c.awaitEqual(source, sink.db)
 

@@ -144,6 +144,6 @@ func (g *group) verifyKeyRows() {
 			require.Equal(g.c.t, before[name], value(g.c.t, db, writes), name)
 		}
 		stop()
-		g.eachResized("resume")
+		g.eachResized("resume", "--failed")
 	}
 }
