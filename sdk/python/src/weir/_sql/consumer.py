@@ -100,8 +100,8 @@ class Consumer:
     def create_table(self, link: Link) -> None:
         self._creation = create_table(link)
 
-    def handle(self, link: Link, horizon: Horizon, function: Callable[[Cursor], object]) -> Cursor | None:
-        """Runs in a fenced transaction. Returns None if that has only inserted one of the cursor's rows."""
+    def handle(self, link: Link, horizon: Horizon, function: Callable[[Cursor], object] | None) -> Cursor | None:
+        """Runs in a fenced transaction. Returns None if that has only read or inserted the cursor's rows."""
         self.used = bool(ownership_of(link.shard).cursors.origin(self._listed(link)))
         stored, expected = self._read_own(link), self._expected
         if stored is None or stored != expected:
@@ -119,6 +119,8 @@ class Consumer:
         if self._is_schedule and self.used and not cursor.after.id and not self._loss_accepted:
             raise self._lost_position(link)
         self.note(link.shard, cursor.after)
+        if not function:
+            return None
         function(cursor)
         cursor._end()
         last = cursor._last
