@@ -13,8 +13,8 @@ import (
 	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
-// In shard-faults, some owners also read a table with serial ids through a cursor. Its producers commit out of order on purpose, so a cursor
-// that did not wait for them would skip events.
+// In shard-faults and shard-resize, some owners also read a table with serial ids through a cursor. Its producers commit out of order on purpose, so a cursor
+// that did not wait for them would skip events. Handled events are deleted, which the cursor must not take for a sign of skipped ones.
 
 const (
 	producers = 4
@@ -35,7 +35,19 @@ func (f *shardFaults) producerTasks() (tasks []task) {
 			_ = f.produce(context.WithoutCancel(ctx), r)
 		}))
 	}
-	return tasks
+	if f.control {
+		return append(tasks, every(time.Second, f.resumeParked))
+	}
+	return append(tasks, every(time.Second, func(ctx context.Context) {
+		_, _ = f.store.db.ExecContext(ctx, "SELECT delete_handled(0.1)") // the checker requires enough deletions
+	}))
+}
+
+// resumeParked keeps the control run going when a cursor has noticed that it skips events.
+func (f *shardFaults) resumeParked(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	_, _ = weirv1.NewGroupsClient(f.admin).ResumeGroup(ctx, &weirv1.ResumeGroupRequest{Name: shardGroup, Failed: true}) // it is repeated
 }
 
 // produce draws an id, lets a higher one of the same shard commit, and then commits or rolls back. Half of the producers insert their row
@@ -85,8 +97,8 @@ func (f *shardFaults) catchUp(ctx context.Context) error {
 		for _, s := range shards {
 			number, _ := strconv.Atoi(s.GetName())
 			var behind bool
-			const query = "SELECT EXISTS (SELECT id FROM events WHERE shard = $1 EXCEPT SELECT id FROM handled)"
-			if err := f.store.db.QueryRowContext(ctx, query, number).Scan(&behind); err != nil {
+			const query = "SELECT EXISTS (SELECT id FROM events WHERE shard % $2 = $1 EXCEPT SELECT id FROM handled)"
+			if err := f.store.db.QueryRowContext(ctx, query, number, s.GetCount()).Scan(&behind); err != nil {
 				return err
 			}
 			if behind {
@@ -107,8 +119,9 @@ func (f *shardFaults) catchUp(ctx context.Context) error {
 // events returns the evidence of the cursors in JSON. Each id that the sequence has issued and the table lacks was rolled back.
 func (f *shardFaults) events(ctx context.Context) (text []byte, err error) {
 	err = f.store.db.QueryRowContext(ctx, `SELECT json_build_object(
-		'committed', (SELECT json_agg(events ORDER BY id) FROM events),
-		'rolled_back', (SELECT max(id) - count(*) FROM events),
+		'committed', (SELECT json_agg(all_events ORDER BY id) FROM all_events),
+		'rolled_back', (SELECT max(id) - count(*) FROM all_events),
+		'deleted', (SELECT count(*) FROM deleted_events),
 		'handled', (SELECT json_agg(handled) FROM handled),
 		'waits', (SELECT json_object_agg(worker, n) FROM (SELECT worker, count(*) n FROM waits GROUP BY worker) w))`).Scan(&text)
 	return text, err

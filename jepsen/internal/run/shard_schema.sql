@@ -61,15 +61,28 @@ CREATE FUNCTION relay(batch jsonb, shard_number int, shard_count int) RETURNS js
 	FROM (SELECT id, key, pg_postmaster_start_time() AS server FROM outbox WHERE key % shard_count = shard_number ORDER BY id LIMIT 200) next;
 $$;
 
--- The events of the workload shard-faults, which its owners read with a cursor. A late one has committed after a higher id of its shard.
+-- The events that owners read with a cursor. shard is the key, and a late event has committed after a higher id of its key.
 CREATE TABLE events (id bigserial PRIMARY KEY, shard int, late boolean);
-CREATE INDEX ON events (shard, id);
+
+-- The checker also needs the events that were deleted.
+CREATE TABLE deleted_events (LIKE events);
+CREATE VIEW all_events AS TABLE events UNION ALL TABLE deleted_events;
+
+-- delete_handled deletes a share of the handled events at random, so that old and new ones go, and leave gaps.
+CREATE FUNCTION delete_handled(share float) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+	WITH gone AS (DELETE FROM events WHERE id IN (SELECT id FROM events JOIN handled USING (id) WHERE random() < share) RETURNING *)
+	INSERT INTO deleted_events TABLE gone;
+END $$;
+
 CREATE TABLE handled (id bigint, worker text);
+CREATE INDEX ON handled (id);
 -- A row for each batch that the cursor has held back.
 CREATE TABLE waits (worker text);
 
-CREATE FUNCTION next_events(number int, after bigint) RETURNS bigint[] LANGUAGE sql AS $$
-	SELECT ARRAY(SELECT id FROM events WHERE shard = number AND id > after ORDER BY id LIMIT 200)
+CREATE FUNCTION next_events(number int, count int, after bigint, OUT ids bigint[], OUT keys int[]) LANGUAGE sql AS $$
+	SELECT coalesce(array_agg(id ORDER BY id), '{}'), coalesce(array_agg(shard ORDER BY id), '{}')
+	FROM (SELECT id, shard FROM events WHERE shard % count = number AND id > after ORDER BY id LIMIT 200) next
 $$;
 
 CREATE FUNCTION handle(worker text, taken bigint[], held_back boolean) RETURNS void LANGUAGE sql AS $$

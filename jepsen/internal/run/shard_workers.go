@@ -44,6 +44,8 @@ type shardSetup struct {
 	barriers bool
 	// unfenced selects the second kind of control run; see shard_unfenced.go.
 	unfenced bool
+	// controls is the setup of the control runs, if that is another one.
+	controls *shardSetup
 }
 
 var (
@@ -55,9 +57,14 @@ var (
 		},
 	}
 	resizedOutbox = &shardSetup{
-		name: "shard-resize", keys: outboxKeys, resizes: true,
-		does:   "Go workers relay an outbox in PostgreSQL while their group is resized, through faults and a restore",
-		kindOf: map[string]workerKind{"n1": goWorker, "n2": goWorker, "n3": goWorker, "n4": goWorker, "n5": goWorker, "n6": goWorker},
+		name: "shard-resize", keys: outboxKeys, resizes: true, consumes: true,
+		does:   "Go and Python workers relay an outbox and follow a cursor while their group is resized, through faults and a restore",
+		kindOf: map[string]workerKind{"n1": goWorker, "n2": goWorker, "n3": goWorker, "n4": pythonWorker, "n5": goWorker, "n6": pythonWorker},
+		controls: &shardSetup{ // only Go has builds with a broken fence
+			name: "shard-resize", keys: outboxKeys, resizes: true,
+			does:   "Go workers relay an outbox in PostgreSQL while their group is resized",
+			kindOf: map[string]workerKind{"n1": goWorker, "n2": goWorker, "n3": goWorker, "n4": goWorker, "n5": goWorker, "n6": goWorker},
+		},
 	}
 	checkpointedOutbox = &shardSetup{
 		name: "shard-barriers", keys: outboxKeys, resizes: true, barriers: true,

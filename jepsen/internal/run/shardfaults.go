@@ -44,11 +44,12 @@ func (u *shardSetup) run(ctx context.Context, o *Options) error {
 	control := *o
 	control.rerun = o.Rerun(u.name)
 	var err error
+	controls := cmp.Or(u.controls, u)
 	if !u.failsafe { // in which workers outlast their leases anyway
-		err = compose(ctx, &control, u.workload(true))
+		err = compose(ctx, &control, controls.workload(true))
 	}
 	if err == nil && u.resizes {
-		err = compose(ctx, &control, u.unfencedWorkload())
+		err = compose(ctx, &control, controls.unfencedWorkload())
 	}
 	if err != nil && !errors.Is(err, ErrFailed) {
 		return err
@@ -150,7 +151,7 @@ func (f *shardFaults) Load(ctx context.Context) error {
 		return concurrently(ctx, slices.Concat(f.resizeTasks(), f.barrierTasks(), []task{moves})...)
 	}
 	if f.resizes { // the metrics count shards, and do not say how many keys those have
-		return concurrently(ctx, append(f.resizeTasks(), moves, f.sampler.repeat(f.sampleByKey))...)
+		return concurrently(ctx, slices.Concat(f.resizeTasks(), f.producerTasks(), []task{moves, f.sampler.repeat(f.sampleByKey)})...)
 	}
 	return concurrently(ctx, append(f.producerTasks(), f.sampler.run, moves)...)
 }

@@ -84,7 +84,7 @@ func Scripted(name string) bool {
 
 // workloadNamed finds a workload.
 func workloadNamed(name string) (*Workload, error) {
-	all := append(slices.Concat(Workloads(), scriptedWorkloads()), fenceWorkload(true), mixedWorkers.workload(true), resizedOutbox.workload(true))
+	all := append(slices.Concat(Workloads(), scriptedWorkloads()), fenceWorkload(true), mixedWorkers.workload(true), resizedOutbox.controls.workload(true))
 	at := slices.IndexFunc(all, func(w *Workload) bool { return w.Name == name })
 	if at < 0 {
 		return nil, fmt.Errorf("unknown workload %q; see `jepsen list`", name)

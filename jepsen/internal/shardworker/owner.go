@@ -142,21 +142,22 @@ func (o *owner) poll(ctx context.Context, ledger *ledger, db database, consumes 
 
 // consume writes in every transaction, with or without events, and so hardly pauses.
 func (o *owner) consume(ctx context.Context, pool *shardsql.Pool[reportingTx], write func(context.Context, reportingTx) (int, error)) error {
-	number, events := o.handle.Keys().Number, shardsql.Events{Table: "events", Column: "id"}
+	own, events := o.handle.Keys(), shardsql.Events{Table: "events", Column: "id"}
 	return pool.Consume(ctx, o.handle, "events", events, func(ctx context.Context, tx reportingTx, cursor *shardsql.Cursor) error {
 		if _, err := write(ctx, tx); err != nil {
 			return err
 		}
-		var read, taken []int64
-		if err := tx.QueryRow(ctx, "SELECT next_events($1, $2)", number, cursor.After().ID).Scan(&read); err != nil || len(read) == 0 {
+		var read, keys, taken []int64
+		err := tx.QueryRow(ctx, "SELECT * FROM next_events($1, $2, $3)", own.Number, own.Count, cursor.After().ID).Scan(&read, &keys)
+		if err != nil || len(read) == 0 {
 			return err
 		}
-		for _, id := range read {
-			if cursor.Take(uint64(number), shardsql.Position{ID: id}) {
+		for i, id := range read {
+			if cursor.Take(uint64(keys[i]), shardsql.Position{ID: id}) {
 				taken = append(taken, id)
 			}
 		}
-		_, err := tx.Exec(ctx, "SELECT handle($1, $2, $3)", *name, taken, len(taken) < len(read))
+		_, err = tx.Exec(ctx, "SELECT handle($1, $2, $3)", *name, taken, len(taken) < len(read))
 		return err
 	}, shardsql.PollInterval(10*time.Millisecond))
 }

@@ -40,6 +40,7 @@ parser.add_argument("--consume", action="store_true")
 flags = parser.parse_args()
 ledger = os.open(flags.name + ".ledger.jsonl", os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
 batches: dict[int, str] = {}  # by token, the events that the next write delivers
+next_batches: dict[int, str] = {}  # the same for a consumer, until its transaction has committed
 attempts: dict[int, ExitStack] = {}  # by token, the record of a consumer's next write
 
 
@@ -125,6 +126,7 @@ class ConsumingDatabase(weir.sql.Database):
         time.sleep(WORK_SECONDS / 2)
         cursor = super()._run(shard, function, retry_for, read_only)
         if cursor:  # otherwise the transaction has not called the function
+            batches[shard.token] = next_batches[shard.token]
             attempts[shard.token].close()
             attempts[shard.token].enter_context(recorded(shard))
         return cursor
@@ -167,9 +169,11 @@ def write_unfenced(shard: weir.Shard) -> None:
 def consume(shard: weir.Shard) -> None:
     def batch(tx: "Cursor", cursor: weir.sql.Cursor) -> None:
         write(shard, tx)
-        tx.execute("SELECT next_events(%s, %s)", (int(shard.name), cursor.after.id))
-        if read := tx.fetchall()[0][0]:
-            taken = [event for event in read if cursor.take(int(shard.name), (0, event))]
+        next_batches[shard.token] = relay(shard, tx)
+        tx.execute("SELECT * FROM next_events(%s, %s, %s)", (int(shard.name), shard.count, cursor.after.id))
+        read, keys = tx.fetchall()[0]
+        if read:
+            taken = [event for event, key in zip(read, keys) if cursor.take(key, (0, event))]
             tx.execute("SELECT handle(%s, %s::bigint[], %s)", (flags.name, taken, len(taken) < len(read)))
 
     with suppress(Stopped), attempts.setdefault(shard.token, ExitStack()) as attempt:
