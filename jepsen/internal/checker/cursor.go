@@ -7,6 +7,7 @@ type CursorEvidence struct {
 	// Committed is in the order of the ids.
 	Committed  []CommittedEvent `json:"committed"`
 	RolledBack int              `json:"rolled_back"`
+	Deleted    int              `json:"deleted"`
 	Handled    []HandledEvent   `json:"handled"`
 	// Waits counts the batches that the cursor has held back, by worker.
 	Waits map[string]int `json:"waits"`

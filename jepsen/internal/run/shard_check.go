@@ -151,10 +151,14 @@ func (u *shardSetup) check(_ context.Context, dir string, s *Summary) error {
 	(&groupRecords{shardSetup: u, span: span, lives: setting.Lives, calls: e.agents.Calls, faults: records, reports: reports}).check(s)
 	e.noteTable(s)
 	e.countCoverage(s, rounds)
+	var deliveriesErr, cursorErr error
 	if u.resizes {
-		return checkDeliveries(dir, s, rounds)
+		deliveriesErr = checkDeliveries(dir, s, rounds)
 	}
-	return u.checkCursor(dir, s, rounds)
+	if u.consumes {
+		cursorErr = u.checkCursor(dir, s, rounds)
+	}
+	return errors.Join(deliveriesErr, cursorErr)
 }
 
 // countCoverage sets the minimum counts for each kind of worker.

@@ -4,7 +4,9 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"os"
 	"path/filepath"
+	"regexp"
 
 	"github.com/weir-project/weir/jepsen/internal/checker"
 	"github.com/weir-project/weir/jepsen/internal/jsonfile"
@@ -31,7 +33,29 @@ func (u *shardSetup) checkCursor(dir string, s *Summary, rounds float64) error {
 	s.count("events that were rolled back", float64(e.RolledBack), 100*rounds)
 	u.countByLanguage(s, "handled events", handled, 100*rounds)
 	u.countByLanguage(s, "batches that waited for a writer", e.Waits, 20*rounds)
-	return nil
+	s.count("events that were deleted", float64(e.Deleted), 100*rounds)
+	alarms, err := u.cursorAlarms(dir)
+	for worker, n := range alarms {
+		s.violate("the log of %s has %d lines in which a cursor is ahead of its ids, or has skipped events", worker, n)
+	}
+	return err
+}
+
+var cursorAlarm = regexp.MustCompile(`(?m)^.*(SHARD_CURSOR_(AHEAD|SKIPPED|UNSAFE)|events have appeared behind the cursor).*$`)
+
+// cursorAlarms counts the lines in each worker's log by which a cursor doubts its ids.
+func (u *shardSetup) cursorAlarms(dir string) (map[string]int, error) {
+	alarms := map[string]int{}
+	for worker := range u.kindOf {
+		log, err := os.ReadFile(filepath.Join(dir, worker+".log"))
+		if err != nil {
+			return nil, err
+		}
+		if lines := cursorAlarm.FindAll(log, -1); len(lines) > 0 {
+			alarms[worker] = len(lines)
+		}
+	}
+	return alarms, nil
 }
 
 func (u *shardSetup) countByLanguage(s *Summary, what string, byWorker map[string]int, minimum float64) {
@@ -55,7 +79,9 @@ func (u *shardSetup) checkCursorControl(dir string, s *Summary) error {
 	}
 	s.note("control run: the cursors do not wait for open writers")
 	u.countSkippedEvents(s, &e)
-	return nil
+	alarms, err := u.cursorAlarms(dir)
+	u.countByLanguage(s, "log lines that report skipped events", alarms, 0) // a process must read the table for 5 s without a break
+	return err
 }
 
 // countSkippedSoFar lets the control run go on until its checker would be satisfied.
