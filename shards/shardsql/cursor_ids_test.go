@@ -27,7 +27,9 @@ const serialTable = "CREATE TABLE events (id bigserial PRIMARY KEY)"
 
 var counted = shardsql.Events{Table: "events", Column: "id", Counter: "event_counter"}
 
-func produceMany(n int) string { return fmt.Sprintf("INSERT INTO events SELECT FROM generate_series(1, %d)", n) }
+func produceMany(n int) string {
+	return fmt.Sprintf("INSERT INTO events SELECT FROM generate_series(1, %d)", n)
+}
 
 // copyNext copies the id of the shard's next event to writes. It returns errConsumed if there is none.
 func copyNext(ctx context.Context, tx *sql.Tx, s *shards.Shard, events shardsql.Events, c *shardsql.Cursor) error {
