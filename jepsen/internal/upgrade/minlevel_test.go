@@ -60,7 +60,7 @@ func TestOldDataWithALostVoter(t *testing.T) {
 	}
 }
 
-// The servers run the previous release, but their level was never raised. The documented loop needs no further step.
+// The servers run the previous release, but nobody has raised their level. The documented loop needs no further step.
 func TestRollingUpgradeOfAClusterThatWasNeverRaised(t *testing.T) {
 	t.Parallel()
 	previous, err := previousRelease.Build(t.Context())
@@ -76,7 +76,7 @@ func TestRollingUpgradeOfAClusterThatWasNeverRaised(t *testing.T) {
 	c.eventually(func(ctx context.Context, t *assert.CollectT) {
 		status, err := c.api.Status(ctx, false, nil)
 		require.NoError(t, err)
-		require.Equal(t, m.Level, status.GetLevel())
+		require.Equal(t, previousRelease.Level-1, status.GetLevel(), "the lowest level at which that release serves")
 		require.Equal(t, previousRelease.Level, status.GetAvailableLevel())
 	})
 	for _, server := range c.Servers {
