@@ -212,7 +212,7 @@ func (e *Evaluator) parked(c *census) Finding {
 	case "SHARD_CURSOR_AHEAD":
 		next = "Make the cursor and its ids agree, as that error says. Then resume the shards."
 	case "SHARD_CURSOR_SKIPPED":
-		next = "Insert the skipped events again with new ids, and correct their producer. Then resume the shards."
+		next = "Insert the events that any parked shard lists again, unless they were handled, and correct their producer. Then resume the shards."
 	}
 	if t.count > 1 {
 		command = "weir group resume " + e.group.Name + " --failed"

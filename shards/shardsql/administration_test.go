@@ -264,7 +264,7 @@ func TestConfirmationsAndBatchesPrepareNoFurtherStatements(t *testing.T) {
 		require.Equal(t, before, prepared(confirmations))
 
 		require.NoError(t, r.consume(db, owned[0], func(tx *sql.Tx, c *shardsql.Cursor) error { return takeUpTo(500, owned[0], c, execIn(tx)) }))
-		require.Equal(t, 1, prepared("SELECT shard, last_sequence%"), fmt.Sprint("after ", r.writes(), " events"))
+		require.Equal(t, 2, prepared("SELECT shard, last_sequence%"), "the first reads of the position and of its record, after %d events", r.writes())
 	})
 }
 

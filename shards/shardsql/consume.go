@@ -60,7 +60,7 @@ func (p *Pool[T]) Consume(
 	}
 	c := &consumer[T]{pool: p, shard: s, options: options, name: name, listed: "." + name, fn: fn}
 	c.lookout = newLookout(p.db, shard, name, sqlfence.Events(events), c.onConnection)
-	defer c.lookout.close()
+	defer c.lookout.endWait()
 	return p.repeat(ctx, s, options, c.step, idleBackoff(shard, options))
 }
 
@@ -85,7 +85,9 @@ func (c *consumer[T]) step(ctx context.Context) (busy bool, err error) {
 	var taken int
 	committed, err := c.transact(ctx, label{kind: "consume", name: c.name, items: &taken}, func(ctx context.Context, tx T, own sqlfence.Tx) error {
 		start := c.rows.Start()
-		cursor = &Cursor{keys: c.shard.Keys(), inherited: c.rows.Inherited, horizon: horizon, start: start, last: start, offered: start}
+		cursor = &Cursor{
+			keys: c.shard.Keys(), inherited: c.rows.Inherited, horizon: horizon, exhausted: c.lookout.exhausted, start: start, last: start, offered: start,
+		}
 		err := c.fn(ctx, tx, cursor)
 		cursor.ended, taken = true, cursor.taken
 		if err := cmp.Or(cursor.misuse, err); err != nil || !cursor.advanced() {
@@ -97,7 +99,7 @@ func (c *consumer[T]) step(ctx context.Context) (busy bool, err error) {
 		return false, err
 	}
 	if !committed {
-		c.lookout.forget()
+		c.lookout.checkAgain()
 		return false, nil
 	}
 	if cursor.advanced() {

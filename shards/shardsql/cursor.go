@@ -20,9 +20,10 @@ type Cursor struct {
 	keys        shards.Keys
 	inherited   sqlfence.Positions
 	horizon     sqlfence.Horizon
+	exhausted   int64 // see lookout
 	start, last sqlfence.Position
 	offered     sqlfence.Position // the latest argument of Take
-	held        int64             // the first id above the horizon, or 0
+	held        int64             // the first id that has to wait, or 0
 	taken       int
 	misuse      error
 	ended       bool
@@ -47,8 +48,9 @@ func (c *Cursor) Take(hash uint64, at Position) bool {
 		return false
 	}
 	c.offered = sqlfence.Position(at)
-	if c.held == 0 && c.offered.Leading() > c.horizon.ID {
-		c.held = c.offered.Leading()
+	id := c.offered.Leading()
+	if isSettled := c.exhausted < id && id <= c.horizon.ID; c.held == 0 && !isSettled {
+		c.held = id
 	}
 	if c.held != 0 {
 		return false

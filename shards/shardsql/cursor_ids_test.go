@@ -191,6 +191,35 @@ func TestARunningCursorIsParkedWhenItsIDsStartAgain(t *testing.T) {
 	})
 }
 
+// The second shard has never had an event, and the new ids have not reached those of the first.
+func TestNoShardGoesOnAloneWhenTheIDsStartAgain(t *testing.T) {
+	each(t, []target{postgres15, mysql8, mariadb}, func(t *testing.T, r *rig) {
+		r.createCounted(8, "(6), (8)")
+		owned, _ := r.own("w", 2)
+		require.NoError(t, r.drain(owned[0], counted))
+		db, batches := r.observed("SELECT min(id) FROM events")
+		result := r.keepDraining(db, owned[1], counted)
+		require.Eventually(t, func() bool { return batches.Load() > 1 }, time.Minute, 10*time.Millisecond)
+		r.session()("BEGIN", "DELETE FROM events", "UPDATE event_counter SET id = 1", "INSERT INTO events VALUES (1)", "COMMIT")
+		require.Regexp(t, "^SHARD_CURSOR_AHEAD: .*has passed the id 8, but .* is 1,", r.awaitError(result))
+		r.requireEachOnce(2)
+	})
+}
+
+func TestTenantsWithTablesOfTheirOwnCanShareACursorsName(t *testing.T) {
+	each(t, []target{sqliteFile}, func(t *testing.T, r *rig) {
+		r.CreateGroup("g", "a", "b")
+		next, _ := r.worker("w", 0)
+		for _, last := range []int64{9, 3} {
+			table, s := fmt.Sprint("events_", last), next()
+			r.exec(fmt.Sprintf("CREATE TABLE %s (id INTEGER PRIMARY KEY AUTOINCREMENT); INSERT INTO %[1]s VALUES (%d)", table, last))
+			require.ErrorIs(t, shardsql.Consume(t.Context(), r.db, s, "c", shardsql.Events{Table: table, Column: "id"},
+				func(_ context.Context, tx *sql.Tx, c *shardsql.Cursor) error { return takeUpTo(last, s, c, execIn(tx)) }), errConsumed)
+		}
+		require.Equal(t, 12, r.writes())
+	})
+}
+
 // No worker runs during the migration, and the table has two events above the cursor afterwards.
 func TestCursorTellsItsTableFromAnother(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -198,6 +227,7 @@ func TestCursorTellsItsTableFromAnother(t *testing.T) {
 		parks            bool
 	}{
 		"restarted":     {"TRUNCATE events RESTART IDENTITY;" + produceMany(6), "events", true},
+		"granted":       {"TRUNCATE events RESTART IDENTITY;" + produceMany(6) + "--; GRANT SELECT ON events_id_seq TO PUBLIC", "events", true},
 		"set back":      {"DELETE FROM events; ALTER SEQUENCE events_id_seq RESTART;" + produceMany(6), "events", true},
 		"created again": {"DROP TABLE events;" + serialTable + ";" + produceMany(6), "events", true},
 		"another table": {"CREATE TABLE others (LIKE events INCLUDING DEFAULTS); INSERT INTO others SELECT generate_series(1, setval('events_id_seq', 6))", "others", true},
@@ -222,9 +252,9 @@ func TestCursorTellsItsTableFromAnother(t *testing.T) {
 				next()
 				r.db = r.pool(2) // pgx has plans for the old tables
 				if err := r.drain(heir, events); c.parks {
-					require.Regexp(t, "^SHARD_CURSOR_AHEAD: .*is not the one that the cursor", err)
+					require.Regexp(t, "^SHARD_CURSOR_AHEAD: .*has been replaced", err)
 					r.requireEachOnce(4)
-					_, remedy, _ := strings.Cut(err.Error(), " first run: ")
+					_, remedy, _ := strings.Cut(err.Error(), ", and run: ")
 					r.exec(remedy)
 					require.NoError(t, r.drain(r.resumeParked(heir, next), events))
 				} else {
@@ -246,7 +276,7 @@ func TestCursorWithACounterTellsItsTableFromAnother(t *testing.T) {
 		require.NoError(t, r.drain(s, counted))
 		r.exec("CREATE TABLE others AS SELECT * FROM events")
 		r.Reshard("g", 2, "0")
-		require.Regexp(t, "^SHARD_CURSOR_AHEAD: .*is not the one", r.drain(next(), shardsql.Events{Table: "others", Column: "id", Counter: "event_counter"}))
+		require.Regexp(t, "^SHARD_CURSOR_AHEAD: .*has been replaced", r.drain(next(), shardsql.Events{Table: "others", Column: "id", Counter: "event_counter"}))
 	})
 }
 
@@ -282,7 +312,7 @@ func TestCursorReportsWhatItHasSkippedWithoutAProtection(t *testing.T) {
 				result := r.keepDraining(db, owned[0], serialEvents)
 				r.awaitWrites(2)
 				slow(c.after)
-				require.Regexp(t, `^SHARD_CURSOR_SKIPPED: .*their ids are 2\. Insert`, r.awaitError(result))
+				require.Regexp(t, `^SHARD_CURSOR_SKIPPED: .*their ids are 2\. Other`, r.awaitError(result))
 				require.Zero(t, r.number("SELECT count(*) FROM writes WHERE token = 2"))
 			})
 		})
@@ -312,9 +342,10 @@ func TestHealthNamesTheEventsThatHaveAppearedBehindACursor(t *testing.T) {
 			r.db = r.pool(2)
 		}
 		r.createCounted(100, "(1), (2), (3), (10), (11), (12), (51)")
-		owned, _ := r.own("w", 1)
+		next, _ := r.worker("w", 1)
+		s := next()
 		db, reviews := r.observed("coalesce(min(e.")
-		result := r.keepDraining(db, owned[0], counted)
+		result := r.keepDraining(db, s, counted)
 		r.awaitWrites(7)
 		r.exec("DELETE FROM events WHERE id IN (1, 10, 11, 51)")
 		enough := reviews.Load() + 1
@@ -322,10 +353,12 @@ func TestHealthNamesTheEventsThatHaveAppearedBehindACursor(t *testing.T) {
 		require.Empty(t, result)
 		r.exec("INSERT INTO events VALUES (4), (5), (40)")
 		require.Regexp(t, "^SHARD_CURSOR_SKIPPED", r.awaitError(result))
-		r.awaitHealth(`SHARD_PARKED.*SHARD_CURSOR_SKIPPED.*their ids are 4 to 5, 40\. Insert those`)
+		r.awaitHealth(`SHARD_PARKED.*SHARD_CURSOR_SKIPPED.*their ids are 4 to 5, 40\. Other`)
 		group, err := r.Client().Group(t.Context(), "g", nil)
 		require.NoError(t, err)
 		require.Equal(t, weirv1.Severity_SEVERITY_ACTION_REQUIRED, group.GetConcerns()[0].GetSeverity())
+		r.exec("INSERT INTO events VALUES (6)") // while no shard reads the table
+		require.Regexp(t, `^SHARD_CURSOR_SKIPPED: .*their ids are 6\.`, r.awaitError(r.keepDraining(db, r.resumeParked(s, next), counted)))
 	})
 }
 

@@ -40,6 +40,11 @@ type lookout struct {
 	inspected time.Duration
 	// accepted is the identity of the ids that the shard's position is known to belong to.
 	accepted sqlfence.Identity
+	// reached is the shard's highest id before the latest batch.
+	reached int64
+	// exhausted is the horizon of the latest batch, if that has found no event. One that turns up below it suggests that the ids have
+	// started again, so it waits for a check.
+	exhausted int64
 	// held is the id at which the latest batch was held back, or 0. The cursor has not advanced since heldSince.
 	held      int64
 	heldSince time.Duration
@@ -53,14 +58,13 @@ func newLookout(db *sql.DB, shard *worker.Shard, cursor string, events sqlfence.
 	return &lookout{shard: shard, cursor: cursor, events: events, horizons: horizons, connect: connect}
 }
 
-func (l *lookout) close() {
-	l.endWait()
-	l.horizons.Leave()
-}
-
 // horizon must be called before the transaction begins, whose snapshot could otherwise be older than the probe.
 func (l *lookout) horizon(ctx context.Context, rows *sqlfence.Cursor) (sqlfence.Horizon, error) {
 	l.missing = false
+	if rows.Highest() < l.reached {
+		l.horizons.Forget()
+	}
+	l.reached = rows.Highest()
 	if review := l.horizons.TakeReview(clock.Wall(), reviewEvery); review || l.needsProbe(rows) {
 		err := l.connect(ctx, func(ctx context.Context, owner *sqlfence.Owner, conn *sql.Conn) error {
 			err := owner.WithClaimer(ctx, conn, func(sqlfence.Claimer) error { return l.look(ctx, owner, conn, rows, review) })
@@ -86,7 +90,7 @@ func (l *lookout) now() time.Duration { return l.shard.Worker().Node.Elapsed() }
 // needsProbe leaves nothing to other shards that concerns this one's own position.
 func (l *lookout) needsProbe(rows *sqlfence.Cursor) bool {
 	shared := l.horizons.Current()
-	isUnchecked := l.accepted == (sqlfence.Identity{}) || shared.Identity != l.accepted || rows.Highest() > shared.Issued
+	isUnchecked := l.source == nil || shared.Identity != l.accepted || l.horizons.Doubts(rows, shared.Issued)
 	if isUnchecked || l.held <= shared.ID {
 		return isUnchecked
 	}
@@ -98,7 +102,7 @@ func (l *lookout) look(ctx context.Context, owner *sqlfence.Owner, conn *sql.Con
 	if err != nil {
 		return err
 	}
-	if err := rows.CheckIDs(ctx, conn, l.source, sample, l.accepted == l.source.Identity); err != nil {
+	if err := rows.CheckIDs(ctx, conn, l.source, l.horizons, sample, l.accepted == l.source.Identity); err != nil {
 		return err
 	}
 	l.accepted, l.missing = l.source.Identity, sample.Maximum < l.held
@@ -160,6 +164,13 @@ func (l *lookout) noteBatch(c *Cursor) (began bool, err error) {
 		return false, fmt.Errorf("%w: Take was given the id %d, but the column %q of %q has none as high; name the table that the function reads, "+
 			"and the column that leads its positions", errCursorMisused, c.held, l.events.Column, l.events.Table)
 	}
+	if c.held != 0 && c.held <= l.exhausted {
+		l.checkAgain()
+	}
+	l.exhausted = 0
+	if c.offered == c.start {
+		l.exhausted = c.horizon.ID
+	}
 	continues := l.held != 0 && c.held != 0 && !c.advanced()
 	if !continues {
 		l.endWait()
@@ -169,11 +180,8 @@ func (l *lookout) noteBatch(c *Cursor) (began bool, err error) {
 	return c.held != 0 && !continues, nil
 }
 
-// forget is for a cursor that may have gone back. The next batch then follows a probe.
-func (l *lookout) forget() {
-	l.horizons.Forget()
-	l.accepted = sqlfence.Identity{}
-}
+// checkAgain makes the next batch follow an inspection and a probe of the shard's own.
+func (l *lookout) checkAgain() { l.source, l.accepted = nil, sqlfence.Identity{} }
 
 func (l *lookout) endWait() {
 	if l.held != 0 {

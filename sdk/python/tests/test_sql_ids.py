@@ -162,24 +162,50 @@ def test_a_running_cursor_is_parked_when_its_ids_start_again(store):
     assert ownership_of(shard).loss().parks
 
 
+@on_each_database
+def test_no_shard_goes_on_alone_when_the_ids_start_again(store, monkeypatch):
+    monkeypatch.setattr(lookout, "REVIEW_EVERY", 600)
+    events, batches = counted(store, 8, "(6), (8)"), []
+    drain(store, store.shard(1), events)
+    with draining(store, events, store.shard(1, "1"), lambda: batches.append(1)) as running:
+        eventually(lambda: len(batches) > 1)
+        run(store, "DELETE FROM {0}", "UPDATE {0}_counter SET id = 1", "INSERT INTO {0} VALUES (1)")
+        with pytest.raises(weir.NotOwner, match="^SHARD_CURSOR_AHEAD: .*has passed the id 8, but .* is 1,"):
+            running.result(60)
+    assert store.values() == [6, 8]
+
+
+@on_postgres
+def test_the_first_owner_in_a_database_records_its_ids_too(store, monkeypatch):
+    store.plain(f"CREATE SCHEMA s{store.group}")
+    monkeypatch.setenv("PGOPTIONS", f"-c search_path=s{store.group}")
+    store.plain(f"CREATE TABLE {store.table} (v int)")
+    events = serial(store, produce(2))
+    drain(store, store.shard(1, count=1), events)
+    run(store, "TRUNCATE {0} RESTART IDENTITY", produce(3))
+    with pytest.raises(weir.NotOwner, match="^SHARD_CURSOR_AHEAD"):
+        drain(store, store.shard(2, count=1), events)
+
+
 @on_postgres
 @pytest.mark.parametrize("migration, suffix, parks", [
     (["TRUNCATE {0} RESTART IDENTITY", produce(6)], "", True),
+    (["TRUNCATE {0} RESTART IDENTITY", produce(6), "GRANT SELECT ON {0}_id_seq TO PUBLIC"], "", True),
     (["DROP TABLE {0}", SERIAL, produce(6)], "", True),
     ([produce(2), "ALTER TABLE {0} RENAME TO {0}_2"], "_2", True),
     (["DROP TABLE {0}", SERIAL, "SELECT setval('{0}_id_seq', 4)", produce(2)], "", False),
     (["ALTER SEQUENCE {0}_id_seq MAXVALUE 99", produce(2)], "", False),
-], ids=["restarted", "created again", "another table", "continued", "altered"])
+], ids=["restarted", "granted", "created again", "another table", "continued", "altered"])
 def test_a_cursor_tells_its_table_from_another(store, migration, suffix, parks):
     events = serial(store, produce(4))
     drain(store, store.shard(1, count=1), events)
     run(store, *migration)
     events["table"] += suffix
     if parks:
-        with pytest.raises(weir.NotOwner, match="^SHARD_CURSOR_AHEAD: .*is not the one that the cursor") as parked:
+        with pytest.raises(weir.NotOwner, match="^SHARD_CURSOR_AHEAD: .*has been replaced") as parked:
             drain(store, store.shard(2), events)
         assert store.values() == [1, 2, 3, 4]
-        store.plain(str(parked.value).partition(" first run: ")[2])
+        store.plain(str(parked.value).partition(", and run: ")[2])
     drain(store, store.shard(3), events)
     assert store.values() == [1, 2, 3, 4, 6]
 
@@ -204,7 +230,7 @@ def test_a_cursor_reports_what_it_has_skipped_without_a_protection(
         with draining(store, events) as running:
             eventually(lambda: len(store.values()) == 2)
             slow.cursor().execute(after.format(events["table"]))
-            with pytest.raises(weir.NotOwner, match=r"^SHARD_CURSOR_SKIPPED: .*their ids are 2\. Insert"):
+            with pytest.raises(weir.NotOwner, match=r"^SHARD_CURSOR_SKIPPED: .*their ids are 2\. Other"):
                 running.result(60)
     assert 2 not in store.values()
 
@@ -225,15 +251,19 @@ def test_a_cursor_reports_what_it_has_skipped_without_the_check_of_its_ids(store
 def test_deletions_neither_raise_the_alarm_nor_hide_late_events(store, monkeypatch):
     await_reviews = observe(monkeypatch, "coalesce(min(e.")
     shard = store.shard(1, count=1)
-    with draining(store, counted(store, 100, "(1), (2), (3), (10), (11), (12), (51)"), shard) as running:
+    events = counted(store, 100, "(1), (2), (3), (10), (11), (12), (51)")
+    with draining(store, events, shard) as running:
         eventually(lambda: len(store.values()) == 7)
         run(store, "DELETE FROM {0} WHERE id IN (1, 10, 11, 51)")
         await_reviews()
         assert not running.done()
         run(store, "INSERT INTO {0} VALUES (4), (5), (7)")
-        with pytest.raises(weir.NotOwner, match=r"^SHARD_CURSOR_SKIPPED: .*their ids are 4 to 5, 7\. Insert those"):
+        with pytest.raises(weir.NotOwner, match=r"^SHARD_CURSOR_SKIPPED: .*their ids are 4 to 5, 7\. Other"):
             running.result(60)
     assert ownership_of(shard).loss().parks
+    run(store, "INSERT INTO {0} VALUES (6)")  # while no shard reads the table
+    with draining(store, events, store.shard(2, count=1)) as running, pytest.raises(weir.NotOwner, match="ids are 6"):
+        running.result(60)
 
 
 def test_a_cursor_waits_for_a_prepared_transaction_after_a_backend_has_crashed(monkeypatch, tmp_path):
@@ -305,7 +335,7 @@ def test_a_range_without_runs_has_the_other_ids():
 def test_a_gap_is_reviewed_less_often_as_it_ages():
     gaps = Gaps()
     gaps.end_scan(Range(1, 3), runs_of([1, 3]))
-    assert 20 <= sum(len(gaps.due(now)) for now in range(5, 86400, 5)) <= 30
+    assert 60 <= sum(len(gaps.due(now)) for now in range(5, 3600, 5)) <= 70, "one a minute, and more at first"
 
 
 def test_the_floor_stands_for_deleted_events_and_their_gaps():

@@ -30,6 +30,8 @@ const (
 	maxGaps = 5_000
 	// gapsAtOnce is the most gaps that a statement names.
 	gapsAtOnce = 100
+	// longestReviewPause bounds the time in which a late event is not yet reported, and would be forgotten with the process.
+	longestReviewPause = time.Minute
 	// rangesNamed is the most ranges that a message lists.
 	rangesNamed = 10
 )
@@ -104,7 +106,7 @@ func (h *Horizons) beginReview(now time.Time) (due []Range, scanned int64, era u
 	for i := range g.list {
 		if next := &g.list[i]; !now.Before(next.due) {
 			next.since = cmp.Or(next.since, now)
-			next.due = now.Add(now.Sub(next.since) / 2)
+			next.due = now.Add(min(now.Sub(next.since)/2, longestReviewPause))
 			due = append(due, Range{max(next.Low, g.floor), next.High})
 		}
 	}
@@ -200,6 +202,8 @@ func (s *Source) Skipped(late []Range) error {
 		named = append(named, fmt.Sprintf("and more up to %d, which the worker's log lists", late[len(late)-1].High))
 	}
 	return fmt.Errorf("%w: events have appeared in %q after higher ids had settled, so the cursors of any shard may have skipped them; "+
-		"their ids are %s. Insert those that were not handled again, with new ids. Make each producer draw its id in the transaction that "+
-		"inserts the event, and then run `weir group resume %s --failed`", ErrCursorSkipped, s.events.Table, strings.Join(named, ", "), s.owner.Group)
+		"their ids are %s. Other parked shards may list more, and if the ids have started again, any row may be new. Insert the events that "+
+		"were not handled again, with new ids. Make each producer draw its id in the transaction that inserts the event, and then run "+
+		"`weir group resume %s --failed`",
+		ErrCursorSkipped, s.events.Table, strings.Join(named, ", "), s.owner.Group)
 }

@@ -57,10 +57,10 @@ func TestAGapIsReviewedLessOftenAsItAges(t *testing.T) {
 	var h Horizons
 	h.endScan(0, Range{1, 3}, []Range{{1, 1}, {3, 3}})
 	var reviews int
-	for now := int64(5); now < 86400; now += 5 {
+	for now := int64(5); now < 3600; now += 5 {
 		reviews += len(h.due(now))
 	}
-	require.InDelta(t, 25, reviews, 5)
+	require.InDelta(t, 65, reviews, 5, "one a minute, and a few more at first")
 }
 
 func TestTheFloorStandsForDeletedEventsAndTheirGaps(t *testing.T) {

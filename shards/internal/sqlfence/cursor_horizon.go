@@ -1,6 +1,7 @@
 package sqlfence
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"sync"
@@ -51,8 +52,9 @@ type Horizons struct {
 	// version counts the changes. Of two probes that overlap, nobody knows which has read the locks later, so only the first to end counts.
 	version          uint64
 	probed, reviewed time.Time
-	consumers        int
 	gaps             gaps
+	// bounds has, by the name of a cursor, an issued id that none of its shards had passed at the time.
+	bounds map[string]int64
 
 	// description is that of the writer described. wanted means that a shard has asked for it since the last.
 	described   writer
@@ -94,24 +96,13 @@ func (h *Horizons) takeTurn(last *time.Time, now time.Time, pause time.Duration)
 func (h *Horizons) Join(now time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.consumers == 0 {
-		h.forget()
-		h.reviewed = now
-	} else if now.Sub(h.probed) >= staleAfter {
+	if now.Sub(h.probed) >= staleAfter {
 		h.lower()
 	}
-	h.probed = now
-	h.consumers++
+	h.probed, h.reviewed = now, cmp.Or(h.reviewed, now)
 }
 
-// Leave follows each Join.
-func (h *Horizons) Leave() {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.consumers--
-}
-
-// Forget is for a database that may have gone back in time. It would then issue ids below the horizon again, and rightly fill gaps.
+// Forget is for a database that has gone back in time. It would then issue ids below the horizon again, and rightly fill gaps.
 func (h *Horizons) Forget() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -140,8 +131,9 @@ func (h *Horizons) endProbe(s Sample) (unscanned Range, era uint64) {
 	defer h.mu.Unlock()
 	if s.version == h.version {
 		h.version++
+		isAnotherDatabase := s.server != h.current.server || s.identity.Place != h.current.Identity.Place
 		switch {
-		case s.server != h.current.server || s.identity.Place != h.current.Identity.Place:
+		case isAnotherDatabase || s.Issued < h.current.Issued:
 			h.forget()
 		case s.identity != h.current.Identity || s.Maximum < h.highest():
 			h.lower()

@@ -115,7 +115,7 @@ FROM sequences`
   CONCAT_WS('/', @@server_id, (SELECT UNIX_TIMESTAMP(min(create_time)) FROM information_schema.tables
     WHERE table_schema = DATABASE() AND table_name = 'weir_shard_cursor')),
   CONCAT_WS('/', min(table_schema), min(table_name), (SELECT UNIX_TIMESTAMP(min(create_time)) FROM information_schema.tables
-    WHERE table_schema = ${counter_schema_text} AND table_name = ${counter_text})), 0 AS version, '' AS relations
+    WHERE table_schema = ${counter_schema_text} AND table_name = ${counter_text} AND table_name <> ${table_text})), 0 AS version, '' AS relations
 FROM information_schema.columns
 WHERE table_schema = ${schema_text} AND table_name = ${table_text} AND column_name = ${column_text}`
 
@@ -163,9 +163,14 @@ UNION ALL SELECT concat('the prepared transaction ', quote_literal(gid), ' (user
 FROM pg_prepared_xacts JOIN pg_locks ON transactionid = transaction
 WHERE concat(pid, '@', virtualtransaction) = ${writer}`
 
+	cursorHighest = `SELECT coalesce(max(CASE WHEN p.last_sequence > 0 THEN p.last_sequence ELSE p.last_id END), 0), (${issued}) AS issued
+FROM weir_shard_cursor r JOIN weir_shard_cursor p ON p.shard_count = -3 - r.shard_count AND p.shard = r.shard
+WHERE r.group_name = ${group} AND r.cursor_name = ${records} AND r.last_sequence = ${sequence} AND r.last_id = ${id}
+  AND p.group_name = ${group} AND p.cursor_name = ${cursor}`
+
 	eventsNewestBehind = `SELECT ${may_be_new} FROM ${table} AS e WHERE e.${column} <= ${id} ORDER BY e.${column} DESC LIMIT 1`
 
-	eventsSinceSequenceChanged = `age(e.xmin) <= (SELECT min(age(xmin)) FROM pg_class WHERE oid IN (${relations}) AND relkind = 'S')`
+	eventsSinceSequenceChanged = `age(e.xmin) <= (SELECT min(age(xmin)) FROM pg_sequence WHERE seqrelid IN (${relations}) AND age(xmin) >= 0)`
 
 	eventsRuns = `SELECT min(id), max(id), count(*) FROM (
   SELECT id, id - dense_rank() OVER (ORDER BY id) AS run

@@ -13,7 +13,7 @@ from weir._sql.cursor import Cursor, misused
 from weir._sql.dialects import DDLForbidden, Link, MySQL, PostgreSQL, TableID, unreadable
 from weir._sql.failures import Failure, classify, is_missing_table
 from weir._sql.horizon import Horizon
-from weir._sql.positions import Inherited, Position
+from weir._sql.positions import NO_ROW, Inherited, Position
 
 TABLE = "weir_shard_cursor"
 NAME = r"[A-Za-z0-9_.-]{1,64}"
@@ -82,20 +82,14 @@ class Consumer:
         return self._inherited is not None
 
     @property
-    def predecessors(self) -> list[Keys]:
-        return list(self._inherited.rows) if self._inherited else []
+    def furthest(self) -> tuple[Keys, Position]:
+        """The inherited row with the highest position. Its count is 0 if there is none."""
+        return self._inherited.furthest if self._inherited else NO_ROW
 
     @property
     def highest(self) -> int:
         """The highest id that any of the shard's keys has reached."""
-        return max(self._expected or Position(), self._inherited.highest if self._inherited else Position()).leading
-
-    def read_highest(self, link: Link) -> int:
-        """Reads the row of `highest` again, because the copy may be from before a failover."""
-        inherited = self._inherited.rows if self._inherited else {}
-        ahead = [keys for keys, at in inherited.items() if at.leading == self.highest]
-        which = self._values(link, ahead[0].count, [str(ahead[0].number)]) if ahead else self._own(link)
-        return max((Position(*at).leading for _, *at in link.query(sql.READ, **which)), default=0)
+        return max(self._expected or Position(), self.furthest[1]).leading
 
     def create_table(self, link: Link) -> None:
         self._creation = create_table(link)
@@ -115,7 +109,7 @@ class Consumer:
             insert_row(link, self._own(link))
             return None  # the row commits first, because the function could roll it back with SQLAlchemy
         self._inherited = self._inherited or self._open(link, stored)
-        cursor = Cursor(link.shard.keys, self._inherited, stored, horizon.id)
+        cursor = Cursor(link.shard.keys, self._inherited, stored, horizon)
         if self._is_schedule and self.used and not cursor.after.id and not self._loss_accepted:
             raise self._lost_position(link)
         self.note(link.shard, cursor.after)

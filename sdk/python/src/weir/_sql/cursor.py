@@ -5,6 +5,7 @@ from collections.abc import Callable
 
 from weir._errors import WeirError
 from weir._keys import Keys
+from weir._sql.horizon import Horizon
 from weir._sql.positions import Inherited, Position
 
 
@@ -15,14 +16,14 @@ def misused(message: str) -> WeirError:
 class Cursor:
     """A shard's progress, for one transaction of `consume`."""
 
-    def __init__(self, keys: Keys, inherited: Inherited, stored: Position, horizon: int) -> None:
+    def __init__(self, keys: Keys, inherited: Inherited, stored: Position, horizon: Horizon) -> None:
         self._keys = keys
         self._inherited = inherited
         self._start = max(stored, inherited.lowest)
         self._last = self._start
         self._offered = self._start  # the latest argument of `take`
         self._horizon = horizon
-        self._held = 0  # the first id above the horizon
+        self._held = 0  # the first id that has to wait
         self._taken = 0
         self._on_next_event: Callable[[], None] = lambda: None
         self._misuse: WeirError | None = None
@@ -45,7 +46,7 @@ class Cursor:
         if self._misuse:
             raise self._misuse
         self._offered = at
-        if not self._held and at.leading > self._horizon:
+        if not self._held and not self._horizon.exhausted < at.leading <= self._horizon.id:
             self._held = at.leading
         if self._held:
             return False

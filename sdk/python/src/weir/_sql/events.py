@@ -69,7 +69,7 @@ class Source:
             "column": _quoted(link, events.column), "column_text": link.literal(events.column),
             "server": SERVERS[link.kind],
         }
-        (obstacle, sequence, place, objects, version, relations), = self._query(link, INSPECTIONS[link.kind])
+        (obstacle, sequence, place, objects, version, relations), = self.query(link, INSPECTIONS[link.kind])
         if obstacle:
             raise events.refusal(obstacle)
         if events.counter:
@@ -87,30 +87,30 @@ class Source:
             issued=link.expand(issued, sequence_name=sequence, **self._values), relations=relations, version=version,
         )
 
-    def _query(self, link: Link, statement: str, **more: object) -> list[tuple[Any, ...]]:
+    def query(self, link: Link, statement: str, **more: object) -> list[tuple[Any, ...]]:
         return link.query(statement, **self._values, **more)
 
     def probe(self, link: Link, version: int) -> Sample:
         """Takes the version of the horizons."""
         if link.kind == "postgresql":
-            (maximum, issued, server, changed, writers), = self._query(link, sql.PROBE + sql.POSTGRES_PROBE)
+            (maximum, issued, server, changed, writers), = self.query(link, sql.PROBE + sql.POSTGRES_PROBE)
         else:
-            (maximum, issued, server), = self._query(link, sql.PROBE)
+            (maximum, issued, server), = self.query(link, sql.PROBE)
             changed, writers = False, ""
         return Sample(int(maximum), int(issued), self.identity, server, changed, frozenset(writers.split()), version)
 
     def runs(self, link: Link, within: Sequence[Range]) -> tuple[list[Range], bool]:
         """Returns the ranges of consecutive ids that exist within others, in order, and whether it has the lowest."""
         ranges = " OR ".join(link.expand(sql.IN_RANGE, low=low, high=high, **self._values) for low, high in within)
-        found = self._query(link, sql.RUNS, ranges=ranges, limit=SCAN_LIMIT)
+        found = self.query(link, sql.RUNS, ranges=ranges, limit=SCAN_LIMIT)
         return [Range(low, high) for low, high, _ in found], sum(rows for _, _, rows in found) < SCAN_LIMIT
 
     def lowest(self, link: Link) -> int:
         """Returns 0 for an empty table."""
-        return int(self._query(link, sql.LOWEST)[0][0])
+        return int(self.query(link, sql.LOWEST)[0][0])
 
     def may_have_new_events(self, link: Link, up_to: int, same_objects: bool) -> bool:
         """Follows a change of the identity. If only the sequence was altered, an older row cannot be new."""
         since_change = f"coalesce({link.expand(sql.SINCE_SEQUENCE_CHANGED, **self._values)}, true)"
-        rows = self._query(link, sql.NEWEST_BEHIND, id=up_to, may_be_new=since_change if same_objects else "true")
+        rows = self.query(link, sql.NEWEST_BEHIND, id=up_to, may_be_new=since_change if same_objects else "true")
         return any(may_be_new for may_be_new, in rows)

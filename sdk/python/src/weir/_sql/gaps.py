@@ -16,6 +16,8 @@ from typing import NamedTuple
 
 # Bounds the memory, and the work of a review. The highest are kept.
 MAX_GAPS = 5_000
+# Bounds the time in which a late event is not yet reported, and would be forgotten with the process.
+LONGEST_REVIEW_PAUSE = 60.0
 
 
 class Range(NamedTuple):
@@ -73,7 +75,7 @@ class Gaps:
             for i, gap in enumerate(self._list):
                 if gap.due <= now:
                     since = min(gap.since, now)
-                    self._list[i] = Gap(gap.ids, since, now + (now - since) / 2)
+                    self._list[i] = Gap(gap.ids, since, now + min((now - since) / 2, LONGEST_REVIEW_PAUSE))
                     due.append(Range(max(gap.ids.low, self._floor), gap.ids.high))
             return due
 

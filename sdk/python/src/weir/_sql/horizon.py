@@ -37,6 +37,9 @@ class Horizon(NamedTuple):
     server: int = 0  # tells the server for which this holds from its successor, or is 0
     issued: int = 0
     identity: Identity = Identity()
+    # The horizon of the shard's latest batch, if that has found no event. One that turns up below it suggests that the
+    # ids have started again, so it waits for a check.
+    exhausted: int = 0
 
 
 # For a schedule, whose positions are times.
@@ -77,6 +80,8 @@ class Horizons:
 
     def __init__(self) -> None:
         self.gaps = Gaps()
+        # By the name of a cursor, an issued id that none of its shards had passed at the time.
+        self.bounds: dict[str, float] = {}
         # Counts the changes. Of two probes that overlap, nobody knows which has read the locks later, so only the first
         # to end counts.
         self.version = 0
@@ -86,7 +91,6 @@ class Horizons:
         # The maxima rise. Each has more writers than the one before, so the list is no longer than their number.
         self._pending: list[Sighting] = []
         self._probed = self._reviewed = -math.inf
-        self._consumers = 0
         self._lock = threading.RLock()
 
     @property
@@ -116,20 +120,14 @@ class Horizons:
         others are following.
         """
         with self._lock:
-            if not self._consumers:
-                self.forget()
+            if self._probed == -math.inf:
                 self._reviewed = now
-            elif now - self._probed >= STALE_AFTER:
+            if now - self._probed >= STALE_AFTER:
                 self._lower()
             self._probed = now
-            self._consumers += 1
-
-    def leave(self) -> None:
-        with self._lock:
-            self._consumers -= 1
 
     def forget(self) -> None:
-        """Is for a database that may have gone back. It would then issue the same ids again, and rightly fill gaps."""
+        """Is for a database that has gone back. It would then issue the same ids again, and rightly fill gaps."""
         with self._lock:
             self._lower()
             self.gaps = Gaps()
@@ -143,9 +141,11 @@ class Horizons:
         with self._lock:
             if sample.version == self.version:
                 self.version += 1
-                if sample.server != self._settled.server or sample.identity.place != self._settled.identity.place:
+                before = self._settled
+                is_another_database = sample.server != before.server or sample.identity.place != before.identity.place
+                if is_another_database or sample.issued < before.issued:
                     self.forget()
-                elif sample.identity != self._settled.identity or sample.maximum < self._highest():
+                elif sample.identity != before.identity or sample.maximum < self._highest():
                     self._lower()
                 self._settled = Horizon(self._settled.id, sample.server, sample.issued, sample.identity)
                 self._settle(Sighting(sample.maximum, sample.writers))

@@ -3,81 +3,109 @@
 A position means something only among the ids for which it was stored. If they start again, or the program names another
 table, new events lie behind the cursor. That shows in two ways. At first, the cursor is above the last id that was
 issued. Once the new ids have overtaken it, only the identity of the table and its sequence is left, so each shard
-stores that beside its position.
+stores that in a record beside its position.
+
+All shards with the same record are judged by the highest of their positions. One that went on alone would handle new
+events, which the remedy, a new cursor, would then repeat.
 
 A restore or a move changes the identity too, but replaces the cursor as well. A record therefore holds only for one
 `Identity.place`.
 """
 
+import math
 import zlib
-from collections.abc import Sequence
+from typing import NoReturn
 
 from weir._sql import cursor_statements as sql, restore
-from weir._sql.consumer import BATCH, Consumer, insert_row
+from weir._sql.consumer import Consumer, insert_row
 from weir._sql.dialects import Link
 from weir._sql.events import Source
-from weir._sql.horizon import Sample
+from weir._sql.horizon import Horizons, Sample
 from weir._sql.positions import Position
 
-AHEAD = "SHARD_CURSOR_AHEAD"
-# The shard_count of the records, which no query of positions matches.
-RECORDS_COUNT = -3
 
-
-def check(link: Link, consumer: Consumer, source: Source, sample: Sample, recorded: bool) -> None:
-    """Must run on the probe's connection. `recorded` means that an earlier call has accepted the source's identity."""
-    if consumer.highest > sample.issued and consumer.read_highest(link) > sample.issued:
-        raise restore.park(
-            link, AHEAD,
-            f'the cursor "{consumer.name}" has passed the id {consumer.highest}, but the last that was issued for '
-            f'"{source.events.table}" is {sample.issued}, so it would skip new events. If the ids have started again '
-            f"on purpose, give the cursor a new name. Otherwise raise the sequence or the counter to "
-            f"{consumer.highest}, and insert the events that were not handled again, with new ids. Then run "
-            f"`weir group resume {link.shard.group} --failed`",
-        )
-    if not recorded:
-        _record_identity(link, consumer, source)
-    if sample.maximum > sample.issued and not sample.changed:
-        raise source.events.refusal(
-            f"it has the id {sample.maximum}, but the last that its sequence or counter has issued is {sample.issued}, "
-            "so later events would lie behind that row. Change the row's id, or raise the sequence or the counter to "
-            f"{sample.maximum}"
-        )
+def doubts(horizons: Horizons, consumer: Consumer, issued: int) -> bool:
+    """Reports whether the cursor may be above an issued id. It is cheap, and `IDCheck` then finds out."""
+    return max(horizons.bounds.get(consumer.name, math.inf), consumer.highest) > issued
 
 
 def _checksum(text: str) -> int:
     return zlib.crc32(text.encode()) + 1
 
 
-def _record_identity(link: Link, consumer: Consumer, source: Source) -> None:
-    """Stores the identity, unless it has changed and the table may have new events behind the cursor."""
-    def records(shards: Sequence[str]) -> dict[str, object]:
-        name = f"ids:{consumer.name}:{_checksum(source.identity.place)}"
-        return {"cursor": link.literal(name), "count": RECORDS_COUNT, "shards": link.literals(shards)}
+class IDCheck:
+    """Follows a probe, on the same connection."""
 
-    def read(shards: Sequence[str]) -> list[Position]:
+    def __init__(self, link: Link, consumer: Consumer, source: Source, horizons: Horizons, sample: Sample) -> None:
+        self._link = link
+        self._consumer = consumer
+        self._source = source
+        self._horizons = horizons
+        self._sample = sample
+        self._now = Position(_checksum(source.identity.objects), source.identity.version)  # as a record has it
+        self._records = link.literal(f"ids:{consumer.name}:{_checksum(source.identity.place)}")
+
+    def run(self, recorded: bool) -> None:
+        """`recorded` means that an earlier check has accepted the source's identity."""
+        sample = self._sample
+        if not recorded:
+            self._record()
+        if doubts(self._horizons, self._consumer, sample.issued):
+            self._refuse_ahead(self._now)
+        self._horizons.bounds[self._consumer.name] = sample.issued
+        if sample.maximum > sample.issued and not sample.changed:
+            raise self._source.events.refusal(
+                f"it has the id {sample.maximum}, but the last that its sequence or counter has issued is "
+                f"{sample.issued}, so later events would lie behind that row. Change the row's id, or raise the "
+                f"sequence or the counter to {sample.maximum}"
+            )
+
+    def _record_of(self, count: int, shard: str) -> dict[str, object]:
+        """The count of a record is negative, so no query of positions matches it."""
+        return {"cursor": self._records, "count": -3 - count, "shards": self._link.literal(shard)}
+
+    def _read(self, which: dict[str, object]) -> list[Position]:
         """Leaves out a record that was inserted and not yet filled."""
-        return [Position(*at) for _, *at in link.query(sql.READ, **records(shards)) if at[0]]
+        return [Position(*at) for _, *at in self._link.query(sql.READ, **which) if at[0]]
 
-    own = [f"{link.shard.count}/{link.shard.name}"]
-    now = Position(_checksum(source.identity.objects), source.identity.version)
-    earlier = read(own)
-    if now in earlier:
-        return
-    predecessors = [f"{keys.count}/{keys.number}" for keys in consumer.predecessors]
-    for first in range(0, len(predecessors), BATCH):
-        earlier += read(predecessors[first:first + BATCH])
-    same_objects = any(record.sequence == now.sequence for record in earlier)
-    has_changed = bool(earlier) and now not in earlier
-    if has_changed and source.may_have_new_events(link, consumer.highest, same_objects):
+    def _record(self) -> None:
+        """Stores the identity, unless it has changed and the table may have new events behind the cursor."""
+        link, now = self._link, self._now
+        own = self._record_of(link.shard.count, link.shard.name)
+        earlier = self._read(own)
+        if now in earlier:
+            return
+        predecessor, _ = self._consumer.furthest
+        if predecessor.count:
+            earlier += self._read(self._record_of(predecessor.count, str(predecessor.number)))
+        if earlier and now not in earlier:
+            highest = self._refuse_ahead(earlier[0])
+            if self._source.may_have_new_events(link, highest, earlier[0].sequence == now.sequence):
+                table = f'the table "{self._source.events.table}"'
+                self._park(highest, f"{table}, or the source of its ids, has been replaced or rebuilt since")
+        insert_row(link, own)
+        link.execute(sql.ADVANCE, new_sequence=now.sequence, new_id=now.id, **own)
+
+    def _refuse_ahead(self, record: Position) -> int:
+        """Returns the highest id of the shards with a record. They have gone on since the probe, so it reads both."""
+        (highest, issued), = self._source.query(
+            self._link, sql.HIGHEST, cursor=self._link.literal(self._consumer.name), records=self._records,
+            sequence=record.sequence, id=record.id,
+        )
+        highest = max(int(highest), self._consumer.furthest[1].leading)
+        if highest > issued:
+            self._park(highest, f'the last id that was issued for "{self._source.events.table}" is {issued}')
+        return int(highest)
+
+    def _park(self, highest: int, cause: str) -> NoReturn:
+        self._horizons.bounds[self._consumer.name] = math.inf  # every other shard of the process then checks for itself
         remedy = "DELETE FROM weir_shard_cursor WHERE group_name = ${group} AND cursor_name = ${cursor}"
         raise restore.park(
-            link, AHEAD,
-            f'the table "{source.events.table}", or the source of its ids, is not the one that the cursor '
-            f'"{consumer.name}" has followed, and has rows up to the cursor\'s id {consumer.highest}. If those are new '
-            f"events, give the cursor a new name. Then run `weir group resume {link.shard.group} --failed`. If they "
-            "are the events that it has handled, as after a migration that copies them, first run: "
-            + link.expand(remedy, **records(own)),
+            self._link, "SHARD_CURSOR_AHEAD",
+            f'the cursor "{self._consumer.name}" has passed the id {highest}, but {cause}, so it could skip new '
+            f"events. Before `weir group resume {self._link.shard.group} --failed`, look at the rows up to that id. If "
+            "all are new events, give the cursor a new name, which handles every row. Otherwise make sure that the "
+            f"sequence or the counter is at {max(highest, self._sample.maximum)} or above, insert any new ones again, "
+            "and run: "
+            + self._link.expand(remedy, cursor=self._records),
         )
-    insert_row(link, records(own))
-    link.execute(sql.ADVANCE, new_sequence=now.sequence, new_id=now.id, **records(own))

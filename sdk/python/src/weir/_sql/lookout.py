@@ -50,6 +50,9 @@ class Lookout:
         self._connect = connect
         self._source: Source | None = None
         self._inspected = 0.0
+        self._is_table_safe = False
+        self._reached = 0  # the shard's highest id before the latest batch
+        self._exhausted = 0  # see Horizon
         self._accepted: Identity | None = None  # the ids that the shard's position is known to belong to
         # The id at which the latest batch was held back, or 0. The cursor has not advanced since `_held_since`.
         self._held = 0
@@ -60,24 +63,29 @@ class Lookout:
 
     def close(self) -> None:
         self._ownership.clear_stall(self)
-        self._horizons.leave()
 
-    def forget(self) -> None:
-        """Is for a cursor that may have gone back. The next batch then follows a probe."""
-        self._horizons.forget()
-        self._accepted = None
+    def check_again(self) -> None:
+        """Makes the next batch follow an inspection and a probe of the shard's own."""
+        self._source = self._accepted = None
 
     def refuse_unsafe_table(self) -> None:
-        """Precedes the consumer's first transaction, which would otherwise count as progress."""
-        def inspect(link: Link) -> None:
-            self._inspect(link)
+        """Precedes the transaction that opens the cursor, which would otherwise count as progress.
 
-        if not self._source:
+        The result is of no further use, because the place depends on the cursor's table, which may not exist yet.
+        """
+        def inspect(link: Link) -> None:
+            Source(link, self._events)
+
+        if not self._is_table_safe:
             self._connect(inspect)
+            self._is_table_safe = True
 
     def horizon(self) -> Horizon:
         """Must be called before the transaction begins, whose snapshot could otherwise be older than the probe."""
         self._is_missing = False
+        if self._consumer.highest < self._reached:
+            self._horizons.forget()
+        self._reached = self._consumer.highest
         review = self._horizons.take_review(now(), REVIEW_EVERY)
         if review or self._needs_probe():
             self._connect(lambda link: self._look(link, review))
@@ -85,19 +93,19 @@ class Lookout:
         if horizon.identity != self._accepted:
             horizon = horizon._replace(id=0)
         self._report_blocker(horizon)
-        return horizon
+        return horizon._replace(exhausted=self._exhausted)
 
     def _needs_probe(self) -> bool:
         """Leaves nothing to other shards that concerns this one's own position."""
         shared = self._horizons.current
-        if shared.identity != self._accepted or self._consumer.highest > shared.issued:
+        if shared.identity != self._accepted or ids.doubts(self._horizons, self._consumer, shared.issued):
             return True
         pause = min(max((now() - self._held_since) / 8, SHORTEST_PROBE_PAUSE), LONGEST_PROBE_PAUSE)
         return self._held > shared.id and self._horizons.take_turn(now(), pause)
 
     def _look(self, link: Link, review: bool) -> None:
         source, sample = self._probe(link)
-        ids.check(link, self._consumer, source, sample, self._accepted == source.identity)
+        ids.IDCheck(link, self._consumer, source, self._horizons, sample).run(self._accepted == source.identity)
         self._accepted, self._is_missing = source.identity, sample.maximum < self._held
         if not sample.changed:  # by yet another migration, so that the writers may be those of another table
             self._raise(link, source, sample)
@@ -107,18 +115,15 @@ class Lookout:
         if review:
             self._review(link, source)
 
-    def _inspect(self, link: Link) -> Source:
-        self._source, self._inspected = Source(link, self._events), now()
-        return self._source
-
     def _probe(self, link: Link) -> tuple[Source, Sample]:
         """Relies on the earlier inspection only while nothing suggests a migration."""
         source = self._source if now() - self._inspected < INSPECT_EVERY else None
-        if source and (not self._accepted or source.identity == self._horizons.current.identity):
+        if source and source.identity == self._horizons.current.identity:
             sample = source.probe(link, self._horizons.version)
             if not sample.changed and max(sample.maximum, self._consumer.highest) <= sample.issued:
                 return source, sample
-        source = self._inspect(link)
+        source = Source(link, self._events)
+        self._source, self._inspected = source, now()
         return source, source.probe(link, self._horizons.version)
 
     def _raise(self, link: Link, source: Source, sample: Sample) -> None:
@@ -151,8 +156,9 @@ class Lookout:
         error = restore.park(
             link, SKIPPED,
             f'events have appeared in "{self._events.table}" after higher ids had settled, so the cursors of any shard '
-            f"may have skipped them; their ids are {', '.join(named)}. Insert those that were not handled again, with "
-            "new ids. Make each producer draw its id in the transaction that inserts the event, and then run "
+            f"may have skipped them; their ids are {', '.join(named)}. Other parked shards may list more, and if the "
+            "ids have started again, any row may be new. Insert the events that were not handled again, with new ids. "
+            "Make each producer draw its id in the transaction that inserts the event, and then run "
             f"`weir group resume {link.shard.group} --failed`",
         )
         if (loss := self._ownership.loss()) and loss.reason == SKIPPED:
@@ -174,6 +180,9 @@ class Lookout:
                 f'"{self._events.table}" has none as high; name the table that the function reads, and the column that '
                 "leads its positions"
             )
+        if 0 < cursor._held <= self._exhausted:
+            self.check_again()
+        self._exhausted = cursor._horizon.id if cursor._offered == cursor.after else 0
         continues = bool(self._held and cursor._held) and not cursor._has_advanced
         if not continues:
             self._ownership.clear_stall(self)

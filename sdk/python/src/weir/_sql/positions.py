@@ -24,6 +24,9 @@ class Position(NamedTuple):
         return self.sequence or self.id
 
 
+NO_ROW = (Keys(0, 0), Position())
+
+
 class Inherited:
     """The cursor rows that overlap a shard. A key's position is the highest of the rows that contain it."""
 
@@ -31,7 +34,7 @@ class Inherited:
         self.rows = rows
         self._counts = {keys.count for keys in rows}
         self.lowest = self._lowest(shard)
-        self.highest = max(rows.values(), default=Position())
+        self.furthest = max(rows.items(), key=lambda row: row[1], default=NO_ROW)
 
     def covers(self, hash: int, at: Position) -> bool:
         """Reports whether an event has been handled."""
