@@ -24,8 +24,8 @@ func newSceneOf(t *testing.T, shards uint32) scene {
 	s := scene{fsm.New(), t, 1}
 	s.apply(&fsm.BeginTerm{Server: "s1"})
 	s.apply(&fsm.BeginGeneration{Generation: 1, Cluster: "c", Why: fsm.GenerationBootstrap})
-	s.apply(&fsm.AnnounceServer{Server: "s1", HighestLevel: fsm.Level7})
-	s.apply(&fsm.SetFeatureLevel{Level: fsm.Level7})
+	s.apply(&fsm.AnnounceServer{Server: "s1", HighestLevel: fsm.MinLevel})
+	s.apply(&fsm.SetFeatureLevel{Level: fsm.MinLevel})
 	s.apply(&fsm.CreateGroup{Name: "g", Count: shards})
 	return s
 }

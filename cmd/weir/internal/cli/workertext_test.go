@@ -199,7 +199,7 @@ func TestNoFieldOfTheWorkerProtocolPublishesText(t *testing.T) {
 // The log keeps the entries of release 0.6.0 for a while after an upgrade.
 func TestEntriesOfLevel7AreListedWithoutTheTextOfWorkers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newScriptedRigAt(t, fsm.Level7)
+		r := newScriptedRigAt(t, fsm.Level7) //nolint:forbidigo // the subject is a stored log
 		r.apply(&fsm.CreateGroup{Name: "lemur", Count: 1})
 		r.apply(&fsm.RegisterNode{Node: "lemur/w1", Group: "lemur", LeaseMS: 30_000, ClockClass: 1, Protocol: 1})
 		group, _ := r.view().Group("lemur")
