@@ -101,6 +101,19 @@ func (ds *doubts) noteMarked(table fsm.TableID) {
 	}
 }
 
+// NoteEqual tells the reconciler that a verification has found a table equal. An earlier verdict that its rows differ is then
+// discarded, because a repair of single rows changes nothing that a round could see.
+func (r *Reconciler) NoteEqual(feed fsm.ChangefeedID, table fsm.TableID) {
+	r.mu.Lock()
+	ds := &r.stateOf(feed).doubts
+	r.mu.Unlock()
+	ds.mu.Lock()
+	defer ds.mu.Unlock()
+	if d := ds.tables[table]; d != nil && (d.verdict.GetWrongRows() || d.verdict.GetExtraRows()) {
+		delete(ds.tables, table)
+	}
+}
+
 func (ds *doubts) isEmpty() bool {
 	ds.mu.Lock()
 	defer ds.mu.Unlock()

@@ -61,6 +61,9 @@ func (v *verification) repairFirst(ctx context.Context) error {
 
 // compareCatalogs adds the differences of a last reconciliation to the findings. start is the source's position when the verification began.
 func (v *verification) compareCatalogs(ctx context.Context, start fsm.Position) error {
+	if err := v.noteEqualTables(); err != nil {
+		return err
+	}
 	outcome, err := v.reconcile(ctx)
 	if _, failed := errors.AsType[*apierror.TaskError](err); failed && v.report(false).GetNotCompared() > 0 {
 		return nil // the result is incomplete anyway, and its tables have the cause
@@ -82,6 +85,21 @@ func (v *verification) compareCatalogs(ctx context.Context, start fsm.Position) 
 		if d.GetAction() != weirv1.CatalogAction_CATALOG_ACTION_BIND && !d.GetUnselected() &&
 			(d.GetReason() != "" || fsm.Standing(d.GetStanding()) == fsm.Undecided) {
 			v.addDifference(d, weirv1.TableVerdict_TABLE_VERDICT_NOT_COMPARED)
+		}
+	}
+	return nil
+}
+
+func (v *verification) noteEqualTables() error {
+	_, feed, err := v.current()
+	if err != nil {
+		return err
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for id, t := range v.tables {
+		if t.found.GetVerdict() == weirv1.TableVerdict_TABLE_VERDICT_EQUAL {
+			v.verifier.reconciler.NoteEqual(feed.ID, id)
 		}
 	}
 	return nil

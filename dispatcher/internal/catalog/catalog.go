@@ -38,6 +38,9 @@ type Source struct {
 	ChangedAt map[fsm.SourceID]uint64
 	// LastOld is the highest id that is known to be older than the changefeed.
 	LastOld fsm.SourceID
+	// Recovery is a position after the server's last crash recovery, or 0 if none is known. The server may have been restored then,
+	// so rows that were read before it are in doubt.
+	Recovery uint64
 }
 
 // Table is a table at the source.
@@ -96,8 +99,9 @@ type Sink interface {
 	// Compare returns nil if the replica, which exists, can hold the rows of the definition and is below the same parents.
 	// Columns without a type are compared by name.
 	Compare(ctx context.Context, table fsm.TableRef, definition *schema.Table) (*Mismatch, error)
-	// Accept records that the replica, which exists, is the changefeed's own as the snapshot has it. That ends its doubt.
-	Accept(ctx context.Context, table fsm.TableRef) error
+	// Accept records that the replica, which exists, is the changefeed's own as the snapshot has it. That ends its doubt,
+	// including the one that the source's recovery has caused.
+	Accept(ctx context.Context, table fsm.TableRef, recovery uint64) error
 	// FirstKey returns a hash of the lowest key of a replica that has been written. It is never zero.
 	FirstKey(ctx context.Context, table fsm.TableRef) (hash uint32, empty bool, err error)
 	// Leftovers lists the tables that readers should no longer see. replicated has the changefeed's tables.
@@ -133,6 +137,8 @@ type Replica struct {
 	HidesTruncation bool
 	// AlteredAt is the ts of its last barrier, and RewrittenAt that of the last one that has copied or truncated it, or changed a type.
 	AlteredAt, RewrittenAt uint64
+	// ConfirmedAt is the ts of the last barrier that has replaced all its rows, or the last [Source.Recovery] that was accepted.
+	ConfirmedAt uint64
 	// CopyIsKnown is set if the replica has had its identity since its last copy, and Merged if that copy has kept rows.
 	CopyIsKnown, Merged bool
 }

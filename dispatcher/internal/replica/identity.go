@@ -70,9 +70,10 @@ type identity struct {
 	Inherited bool `json:"inherited,omitempty"`
 	// Server is recorded only at MySQL and MariaDB.
 	Server serverRecord `json:"server,omitzero"`
-	// AlteredAt and RewrittenAt are as in [catalog.Replica].
+	// AlteredAt, RewrittenAt and ConfirmedAt are as in [catalog.Replica].
 	AlteredAt   uint64 `json:"altered_at,omitempty,string"`
 	RewrittenAt uint64 `json:"rewritten_at,omitempty,string"`
+	ConfirmedAt uint64 `json:"confirmed_at,omitempty,string"`
 }
 
 func (id identity) isRecorded() bool { return id.Traits != "" }

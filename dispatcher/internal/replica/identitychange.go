@@ -147,6 +147,10 @@ func (e *Event) identityAfter(ctx context.Context, s *schema.Step, update *gapUp
 	before, explained := e.before[s.From], true
 	id.Traits, id.AlteredAt, id.RewrittenAt = now.hashes(), e.DDL.Key.Position.TS, e.DDL.Key.Position.TS
 	id.Server = serverAfter(s, update, before, now.Server)
+	id.ConfirmedAt = e.DDL.Key.Position.TS
+	if keepsRows := before != nil && update.gap == nil && !s.Truncate; keepsRows {
+		id.ConfirmedAt = before.identity.ConfirmedAt
+	}
 	switch {
 	case update.isStaged():
 		id.Staging, err = e.stagingTraits(ctx, update)

@@ -72,7 +72,7 @@ func (c *sinkCatalog) describeIdentity(name string, r *catalog.Replica) {
 	id := c.registrations[name].identity
 	r.Identified, r.Doubt = id.isRecorded(), c.doubt(name)
 	r.CopyIsKnown, r.Merged = id.isRecorded() && !id.Inherited, id.Merged
-	r.AlteredAt, r.RewrittenAt = id.AlteredAt, id.RewrittenAt
+	r.AlteredAt, r.RewrittenAt, r.ConfirmedAt = id.AlteredAt, id.RewrittenAt, id.ConfirmedAt
 	r.HidesTruncation = len(c.outlines[name].Storage) == 0
 	if id.isRecorded() {
 		id.Server.describe(c.outlines[name].Server, r)
@@ -85,13 +85,14 @@ func (c *sinkCatalog) describeIdentity(name string, r *catalog.Replica) {
 
 // Accept implements [catalog.Sink]. It needs no fencing token. The traits are those of the snapshot, so any later change of the table
 // is a new doubt, and the update has no effect if a writer has changed the registration meanwhile.
-func (c *sinkCatalog) Accept(ctx context.Context, table fsm.TableRef) error {
+func (c *sinkCatalog) Accept(ctx context.Context, table fsm.TableRef, recovery uint64) error {
 	name := c.db.nameOf(table)
 	registered, outline := c.registrations[c.db.FoldTable(name)], c.outlines[c.db.FoldTable(name)]
 	id := &registered.identity
 	id.Inherited = id.Inherited || !id.isRecorded()
 	id.Server = id.observe(&outline.Traits).Server.renewed(outline.Server)
 	id.Traits, id.Staging, id.Doubt = outline.hashes(), "", 0
+	id.ConfirmedAt = max(id.ConfirmedAt, recovery)
 	text, err := registered.encodeKey()
 	if err != nil {
 		return err

@@ -49,7 +49,7 @@ func (p *Fixture) acceptBefore(t *testing.T, meanwhile func()) {
 	t.Helper()
 	p.withCatalog(t, func(sink catalog.Sink) {
 		meanwhile()
-		require.NoError(t, sink.Accept(t.Context(), public("t").Ref()))
+		require.NoError(t, sink.Accept(t.Context(), public("t").Ref(), 0))
 	})
 }
 

@@ -185,7 +185,11 @@ func writePublication(ctx context.Context, conn *pgconn.PgConn, name string, for
 			return err
 		}
 		if len(old.Incarnations) == 0 {
-			old.Incarnations = incarnations{{Started: server.started}}
+			first, err := readIncarnation(ctx, conn, server)
+			if err != nil {
+				return err
+			}
+			old.Incarnations = incarnations{first}
 		}
 		now, err := singleRow(queryParams(ctx, conn,
 			"SELECT "+historyColumns+", EXISTS (SELECT FROM pg_publication WHERE pubname = $1), pg_current_xact_id()", name))

@@ -31,6 +31,11 @@ import (
 // the anchor is advanced or anything is read, and an ended incarnation never changes, so the evidence outlasts any number of
 // resumes and restarts. A virtual machine that returns to a snapshot of its memory has no new incarnation. Only checkStart can
 // notice that.
+//
+// The rules can prove a loss, but not its absence. A restored server may outgrow the lost WAL and then restart or crash before the
+// first contact, which replaces the position of rule 2. What remains is that it has been through crash recovery, because that resets
+// its statistics and a clean restart does not. Nothing tells one recovery from two, so each puts the replicas in doubt until a
+// reconciliation has had them verified. A promotion needs no such doubt, because its fork is exact.
 
 // incarnation is an entry of the list.
 type incarnation struct {
@@ -40,6 +45,36 @@ type incarnation struct {
 	// zero until it has ended, and Anchor also if the slot was missing.
 	End    uint64 `json:"end,omitempty"`
 	Anchor uint64 `json:"anchor,omitempty"`
+	// Recovery is the End of the last earlier incarnation that a crash recovery may have followed, or 0.
+	Recovery uint64 `json:"recovery,omitempty"`
+
+	continuity
+}
+
+// continuity is what a clean restart keeps. Release 0.7.0 and earlier leave it zero.
+type continuity struct {
+	Timeline uint64 `json:"timeline,omitempty"`
+	// StatsReset is the time since which the server has kept its statistics, in Unix microseconds.
+	StatsReset uint64 `json:"stats_reset,omitempty"`
+}
+
+// mayHaveRecovered reports whether the server may have got from c to next through a crash recovery.
+func (c continuity) mayHaveRecovered(next continuity) bool {
+	promoted := c.Timeline != 0 && c.Timeline != next.Timeline
+	return !promoted && c != next
+}
+
+// statsResetQuery takes the older of two times, so that an administrator can reset one of the views without causing a doubt.
+const statsResetQuery = `SELECT (extract(epoch FROM least(b.stats_reset, a.stats_reset)) * 1e6)::bigint
+	FROM pg_stat_bgwriter b, pg_stat_archiver a`
+
+// readIncarnation returns the server's incarnation without its history.
+func readIncarnation(ctx context.Context, conn *pgconn.PgConn, server serverIdentity) (incarnation, error) {
+	row, err := singleRow(queryPrepared(ctx, conn, statsResetQuery))
+	if err != nil {
+		return incarnation{}, err
+	}
+	return incarnation{Started: server.started, Timeline: server.timeline, StatsReset: row.number(0)}, nil
 }
 
 // maxIncarnations bounds the list, from which the oldest entry is then removed.
@@ -52,16 +87,29 @@ func (list incarnations) endsWith(started uint64) bool {
 	return len(list) > 0 && list[len(list)-1].Started == started
 }
 
-// followedBy returns the list with a new incarnation. end and anchor are those of the previous one.
-func (list incarnations) followedBy(started, end, anchor uint64) incarnations {
-	if list.endsWith(started) {
-		return list
+// last returns the zero incarnation if the list is empty.
+func (list incarnations) last() incarnation {
+	if len(list) == 0 {
+		return incarnation{}
+	}
+	return list[len(list)-1]
+}
+
+// followedBy returns the list with the server's present incarnation. end and anchor are those of the previous one. If the list
+// has the incarnation already, only its continuity is renewed: a server that has kept running has not been restored.
+func (list incarnations) followedBy(now incarnation, end, anchor uint64) incarnations {
+	now.Recovery = list.last().Recovery
+	if list.endsWith(now.Started) {
+		return append(slices.Clone(list[:len(list)-1]), now)
 	}
 	next := slices.Clone(list[max(0, len(list)+1-maxIncarnations):])
 	if n := len(next); n > 0 {
 		next[n-1].End, next[n-1].Anchor = end, anchor
+		if next[n-1].mayHaveRecovered(now.continuity) {
+			now.Recovery = end
+		}
 	}
-	return append(next, incarnation{Started: started})
+	return append(next, now)
 }
 
 // loss says how the server shows that it has lost something that a mark depends on. It returns "" if it has not.
@@ -95,6 +143,14 @@ func recordIncarnation(ctx context.Context, conn *pgconn.PgConn, name string, no
 	if err != nil || note.Incarnations.endsWith(server.started) {
 		return note.Incarnations, err
 	}
+	now, err := readIncarnation(ctx, conn, server)
+	if err != nil {
+		return nil, err
+	}
+	return writeIncarnation(ctx, conn, name, now)
+}
+
+func writeIncarnation(ctx context.Context, conn *pgconn.PgConn, name string, now incarnation) (incarnations, error) {
 	kept, err := singleRow(queryParams(ctx, conn, keptQuery, name))
 	if err != nil {
 		return nil, err
@@ -107,7 +163,7 @@ func recordIncarnation(ctx context.Context, conn *pgconn.PgConn, name string, no
 			return err
 		}
 		err := updateNote(ctx, conn, name, func(note *publicationNote) {
-			note.Incarnations = note.Incarnations.followedBy(server.started, kept.number(0), kept.number(1))
+			note.Incarnations = note.Incarnations.followedBy(now, kept.number(0), kept.number(1))
 			list = note.Incarnations
 		})
 		if _, endErr := querySimple(ctx, conn, "COMMIT"); err == nil { // after an error, this rolls back
@@ -126,8 +182,12 @@ func (in *inspector) recordIncarnation(ctx context.Context) error {
 		return err
 	}
 	server, err := identify(ctx, in.conn)
-	if err == nil && server.system == note.System {
-		_, err = recordIncarnation(ctx, in.conn, in.Slot, &note)
+	if err != nil || server.system != note.System {
+		return err
+	}
+	now, err := readIncarnation(ctx, in.conn, server)
+	if last := note.Incarnations.last(); err == nil && (last.Started != now.Started || last.continuity != now.continuity) {
+		_, err = writeIncarnation(ctx, in.conn, in.Slot, now)
 	}
 	if mayNotWrite(err) {
 		return nil

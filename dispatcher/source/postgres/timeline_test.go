@@ -39,7 +39,7 @@ func TestInheritAcceptsOnlyWhatPrecedesTheFork(t *testing.T) {
 	} {
 		placement := &placementTimeline{
 			loc: &location{changefeed: "app", server: serverIdentity{timeline: 4, started: 30}}, history: history,
-			note: publicationNote{Timeline: "1"}, incarnations: incarnations{{Started: 10}}.followedBy(30, 2000, 1800),
+			note: publicationNote{Timeline: "1"}, incarnations: incarnations{{Started: 10}}.followedBy(incarnation{Started: 30}, 2000, 1800),
 		}
 		err := placement.Inherit(test.mark, fsm.At(test.resume))
 		if test.problem == "" {
@@ -57,9 +57,30 @@ func TestInheritAcceptsOnlyWhatPrecedesTheFork(t *testing.T) {
 func TestAMarkOutlastsTheRemovalOfItsIncarnation(t *testing.T) {
 	var list incarnations
 	for i := range uint64(maxIncarnations + 1) {
-		list = list.followedBy(10+10*i, 800, 0)
+		list = list.followedBy(incarnation{Started: 10 + 10*i}, 800, 0)
 	}
 	require.Len(t, list, maxIncarnations)
 	require.Empty(t, list.loss(mark{started: 10, horizon: 800}))
 	require.NotEmpty(t, list.loss(mark{started: 25, horizon: 800}))
+}
+
+func TestOnlyACleanRestartOrAPromotionRulesOutARecovery(t *testing.T) {
+	list := incarnations{{Started: 1, Timeline: 1, StatsReset: 50}}
+	for _, step := range []struct {
+		name          string
+		now           incarnation
+		end, recovery uint64
+	}{
+		{"clean restart", incarnation{Started: 2, Timeline: 1, StatsReset: 50}, 100, 0},
+		{"reset while running", incarnation{Started: 2, Timeline: 1, StatsReset: 60}, 150, 0},
+		{"clean restart after that", incarnation{Started: 3, Timeline: 1, StatsReset: 60}, 200, 0},
+		{"promotion", incarnation{Started: 4, Timeline: 2, StatsReset: 70}, 300, 0},
+		{"crash", incarnation{Started: 5, Timeline: 2, StatsReset: 80}, 400, 400},
+		{"clean restart after a crash", incarnation{Started: 6, Timeline: 2, StatsReset: 80}, 500, 400},
+	} {
+		list = list.followedBy(step.now, step.end, 0)
+		require.Equal(t, step.recovery, list.last().Recovery, step.name)
+	}
+	ofRelease070 := incarnations{{Started: 1}}
+	require.EqualValues(t, 100, ofRelease070.followedBy(list.last(), 100, 0).last().Recovery)
 }

@@ -153,6 +153,37 @@ func TestARestoredSourceStopsAPausedChangefeed(t *testing.T) {
 	}
 }
 
+// A second start replaces the position at which the recovery of the snapshot has ended.
+func TestARestoreThatASecondStartHidesIsFoundByAVerification(t *testing.T) {
+	t.Parallel()
+	for mode, remedy := range map[string][]string{"fast": {"table", "copy"}, "immediate": {"changefeed", "verify", "--repair"}} {
+		t.Run(mode, func(t *testing.T) {
+			t.Parallel()
+			c := sharedCluster(t)
+			source := newRestorable(t, c)
+			f := c.create(t, source.reader, newDB(t, postgres), "--table", "public.*")
+			f.source = source.db
+			f.wait(t)
+			source.snapshot(t, false)
+			source.exec(t, "INSERT INTO orders VALUES (3, 'lost')")
+			f.wait(t)
+
+			source.restore(t)
+			source.overtake(t)
+			source.restart(t, mode)
+			f.removeLater(t) // while the restored server still runs
+			source.admit(t)
+			require.Equal(t, "REPLICA_DIFFERS", c.rejected(t, "changefeed", "wait", f.name).Reason)
+			require.Contains(t, f.awaitConcern(t, "public.orders", "REPLICA_DIFFERS").Cause, "restored from a snapshot")
+			require.Equal(t, "lost", f.sink.value(t, "SELECT v FROM orders WHERE id = 3"))
+
+			f.run(t, append(remedy, f.name, "--table", "orders")...)
+			f.requireEqualAfterWait(t)
+			f.awaitHealth(t, "ok")
+		})
+	}
+}
+
 func TestARestoredSourceCostsNoReplica(t *testing.T) {
 	t.Parallel()
 	c := sharedCluster(t)

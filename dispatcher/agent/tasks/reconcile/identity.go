@@ -29,6 +29,9 @@ func (t *tableCheck) checkIdentity(ctx context.Context) {
 	if r.ServerDoubt != 0 && t.beganWithCopy() {
 		r.Doubt = catalog.Hash(r.Doubt, r.ServerDoubt)
 	}
+	if t.predatesRecovery() {
+		r.Doubt = catalog.Hash(r.Doubt, t.source.Recovery)
+	}
 	switch {
 	case r.Doubt != 0:
 		t.resolveDoubt(ctx, cause)
@@ -43,8 +46,19 @@ func (t *tableCheck) checkIdentity(ctx context.Context) {
 	}
 }
 
+// predatesRecovery reports whether the replica may have rows from before the source's last crash recovery, and has not been verified since.
+func (t *tableCheck) predatesRecovery() bool {
+	confirmedAt := t.replica.ConfirmedAt
+	if start := t.known.GetStart(); start.GetStage() != weirv1.Stage_STAGE_DDL { // a table that starts at its rename has older rows
+		confirmedAt = max(confirmedAt, start.GetTs())
+	}
+	return confirmedAt < t.source.Recovery
+}
+
 func (t *tableCheck) causeOfDoubt() string {
 	switch {
+	case t.predatesRecovery():
+		return "the source has recovered from a crash or was restored from a snapshot"
 	case t.rebuilt:
 		return "it may have been rewritten at the source without a logged schema change"
 	case t.replica.Doubt != 0:
@@ -75,6 +89,9 @@ func (t *tableCheck) resolveDoubt(ctx context.Context, cause string) {
 		d.Command = "weir changefeed wait " + shellword.Quote(t.task.GetChangefeed())
 	case !wrong, verdict.GetMarked(): // the cluster keeps a mark until a verification finds the table equal
 		t.accept(ctx)
+	case unchosen && t.predatesRecovery(): // the replica may have the only copy of rows that the source has lost
+		d := t.difference(weirv1.CatalogAction_CATALOG_ACTION_REPORT, inspection.ReasonDiffers, cause+", and its rows differ")
+		d.Certain, d.NextStep = true, "Save the rows that only the sink has. "+d.GetNextStep()
 	case unchosen && t.canCopy():
 		t.difference(weirv1.CatalogAction_CATALOG_ACTION_COPY, inspection.ReasonDiffers, cause+", and its rows differ").Degrades = true
 	default:
@@ -84,7 +101,7 @@ func (t *tableCheck) resolveDoubt(ctx context.Context, cause string) {
 
 // accept records the replica's identity at the sink.
 func (t *tableCheck) accept(ctx context.Context) {
-	if t.request.GetRunning() && t.Sink.Accept(ctx, t.name) == nil {
+	if t.request.GetRunning() && t.Sink.Accept(ctx, t.name, t.source.Recovery) == nil {
 		if t.replica.File != 0 {
 			t.stamp.ReplicaFile = t.replica.File
 		}
