@@ -107,6 +107,9 @@ type Change struct {
 	Columns []Column
 	// Update marks an upsert of a row that already existed at the source, which may omit unchanged columns.
 	Update bool
+	// ReadUpTo is not zero if the source has completed the change by a query, whose result may be as new as this ts. As with
+	// [CopyProgress.ReadUpTo], a sink must not record an earlier sync point.
+	ReadUpTo uint64
 }
 
 // Transaction is one span's view of a source transaction, or of a part of one. It holds rows, one schema change, or neither

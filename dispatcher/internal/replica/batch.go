@@ -33,6 +33,8 @@ type batchWriter struct {
 	pace   pace
 	// inOrder is set while a batch is written one change at a time; see write.
 	inOrder bool
+	// readUpTo is the highest ts that storeReadUpTo has been given.
+	readUpTo uint64
 }
 
 // Write applies a batch; see [dispatcher.SpanWriter].
@@ -150,6 +152,7 @@ func (bw *batchWriter) writeBatch(ctx context.Context, tx sqltoken.Tx, batch *di
 	if err := bw.prepareBatch(ctx, tx, batch); err != nil {
 		return 0, err
 	}
+	var newest uint64
 	err = eachChunk(batch, func(changes []dispatcher.Change) error {
 		if len(changes) == 0 && batch.More != nil {
 			// The source has read only rows of other spans. Keep the transaction alive, because the server ends one that is
@@ -161,9 +164,12 @@ func (bw *batchWriter) writeBatch(ctx context.Context, tx sqltoken.Tx, batch *di
 				return err
 			}
 		}
-		rows += len(changes)
+		rows, newest = rows+len(changes), max(newest, readUpTo(changes))
 		return bw.writeChanges(ctx, tx, changes, batch.Copy != nil, allow)
 	})
+	if err == nil {
+		err = bw.storeReadUpTo(ctx, tx, newest)
+	}
 	if err == nil && batch.Raw != nil {
 		rows += batch.Raw.Rows
 		err = bw.writeRaw(ctx, tx, batch.Raw, allow)

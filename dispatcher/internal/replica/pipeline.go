@@ -103,6 +103,9 @@ func (bw *batchWriter) record(ctx context.Context, p Pipeliner, batch *dispatche
 	if len(batch.Changes) == 0 {
 		return nil, true
 	}
+	if readUpTo(batch.Changes) != 0 {
+		return nil, false
+	}
 	if bw.staged || !bw.checks.checked.covers(batch.Changes) || bw.checks.checked.layout.KeyDeferred {
 		return nil, false
 	}

@@ -14,7 +14,8 @@ import (
 
 // A row in [SyncPointTable] states that the sink held exactly the source's state at one position. That all dispatchers wait
 // at the position does not prove this. A table may be incomplete because it is being copied or is skipped. It may also hold later
-// rows, because its copy read them, or because the control plane was restored from a backup and is behind the sink.
+// rows, because a copy, a lookup or a repair read them, or because the control plane was restored from a backup and is behind
+// the sink.
 //
 // The sink's own records show both cases, so the sink decides. If the statement would be false, it writes no row, and the
 // barrier still succeeds.
@@ -36,7 +37,7 @@ func (e *Event) syncPoint(ctx context.Context) (done bool, err error) {
 		e.Spec.Cluster, key.Changefeed, int64(key.Run), strconv.FormatUint(key.Position.TS, 10), int64(e.Token.Epoch), int64(e.Token.Claim))
 }
 
-// hasLaterRows reports whether a span of the run, or the end of one of its copies, is beyond the sync point.
+// hasLaterRows reports whether a span of the run, or a query that has supplied some of its rows, is beyond the sync point.
 func (e *Event) hasLaterRows(ctx context.Context) (later bool, err error) {
 	key := &e.DDL.Key
 	ts := strconv.FormatUint(key.Position.TS, 10)
@@ -69,19 +70,29 @@ func (e *Event) hasIncompleteTable(ctx context.Context) (bool, error) {
 	return slices.ContainsFunc(e.DDL.Tables, func(t dispatcher.TableName) bool { return incomplete[e.db.gaps(e.Tx, e.Spec, t.Ref()).id()] }), nil
 }
 
-// copyEndPrefix starts the pseudo-table names of the fence rows that say up to where a copy has read the source.
+// copyEndPrefix starts the pseudo-table names of the fence rows that say up to where a span's queries have read the source.
 const copyEndPrefix = ReservedPrefix + "copied/"
 
-// storeCopyEnd records the ts up to which the span's copy may have read rows, so that hasLaterRows suppresses earlier sync
-// points. It does nothing if the changefeed has none.
+// readUpTo returns the highest [dispatcher.Change.ReadUpTo].
+func readUpTo(changes []dispatcher.Change) (ts uint64) {
+	for i := range changes {
+		ts = max(ts, changes[i].ReadUpTo)
+	}
+	return ts
+}
+
+// storeReadUpTo records the ts up to which the span's queries may have read rows, so that hasLaterRows suppresses earlier sync
+// points. It does so without sync points too, because the user can enable them at any time.
 //
 // The record is a released fence row of a pseudo-table. That needs no further table or privilege, and all other code
 // ignores released rows, also in releases 0.1.0 and 0.2.0. Its key is the span's start, which no other live writer of
 // the table has.
-func (bw *batchWriter) storeCopyEnd(ctx context.Context, tx sqltoken.Tx, ts uint64) error {
-	if ts == 0 || !bw.cfg.Spec.SyncPoints {
+func (bw *batchWriter) storeReadUpTo(ctx context.Context, tx sqltoken.Tx, ts uint64) error {
+	if ts == 0 {
 		return nil
 	}
+	// A large transaction makes its lookups while it is written, which can be later than those of its successors.
+	bw.readUpTo = max(bw.readUpTo, ts)
 	d, spec, token := bw.cfg.Database, &bw.cfg.Spec, bw.guard.Token()
 	name, start := copyEndPrefix+bw.gaps(tx).id(), []byte(spec.Span.Start)
 	if err := d.exec(ctx, tx, "DELETE FROM "+sqltoken.FenceTable+" WHERE table_name = ? AND start_key = ?", name, start); err != nil {
@@ -91,5 +102,5 @@ func (bw *batchWriter) storeCopyEnd(ctx context.Context, tx sqltoken.Tx, ts uint
 		" (table_name, start_key, epoch, claim, cluster, changefeed, run, resume_ts, resume_stage, session, released) "+
 		"VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, 1)",
 		name, start, int64(token.Epoch), int64(token.Claim), spec.Cluster, spec.Changefeed, int64(spec.Run),
-		strconv.FormatUint(ts, 10), int64(fsm.StageRows), spec.Session)
+		strconv.FormatUint(bw.readUpTo, 10), int64(fsm.StageRows), spec.Session)
 }

@@ -175,7 +175,7 @@ func (bw *batchWriter) storeProgress(ctx context.Context, tx sqltoken.Tx, p *dis
 	case bw.unusable != nil:
 		return nil
 	case p.Done:
-		if err := bw.storeCopyEnd(ctx, tx, p.ReadUpTo); err != nil {
+		if err := bw.storeReadUpTo(ctx, tx, p.ReadUpTo); err != nil {
 			return err
 		}
 	}

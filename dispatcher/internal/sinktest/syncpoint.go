@@ -35,6 +35,15 @@ func inconsistentSyncPoints(t *testing.T, p *Fixture) {
 		require.True(t, f.records(ts))
 	}
 
+	Write(t, w, 101, Put(1, "a")) // the next batch could be pipelined
+	for _, ts := range []uint64{150, 120} {
+		lookedUp := Put(1, "newer")
+		lookedUp.ReadUpTo = ts
+		Write(t, w, 110, lookedUp)
+		require.False(t, f.records(149), "a lookup may have read later values")
+		require.True(t, f.records(150))
+	}
+
 	Write(t, w, 1000, Put(1, "a"))
 	require.False(t, f.records(200), "the table has passed the sync point, as it may have before a restore")
 	require.True(t, f.records(1000))

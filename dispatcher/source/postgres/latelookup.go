@@ -23,7 +23,7 @@ import (
 // is still ahead of the reader, and starts a new copy.
 
 // lookUpFunc runs a lookup in a locked table. names has the SQL expression for each wanted column.
-type lookUpFunc func(conn *pgconn.PgConn, now *table, names []string) error
+type lookUpFunc func(conn *pgconn.PgConn, now *liveTable, names []string) error
 
 // inTable calls lookUp with the table's current definition. wanted has indexes into the shape's columns.
 func (d *rowDecoder) inTable(ctx context.Context, wanted []int, lookUp lookUpFunc) error {
@@ -32,7 +32,7 @@ func (d *rowDecoder) inTable(ctx context.Context, wanted []int, lookUp lookUpFun
 	for n, at := range wanted {
 		names[n] = quote(d.shape.columns[at].name)
 	}
-	outcome := d.access.query(ctx, action, d.lookupAt, func(conn *pgconn.PgConn, now *liveTable) error { return lookUp(conn, &now.table, names) })
+	outcome := d.access.query(ctx, action, d.lookupAt, func(conn *pgconn.PgConn, now *liveTable) error { return lookUp(conn, now, names) })
 	skip, skipped := errors.AsType[*dispatcher.TableError](outcome)
 	if !skipped || skip.Stop.Reason != dispatcher.ReasonCopyDeferred || d.shape.definition == nil {
 		return outcome
@@ -46,7 +46,7 @@ func (d *rowDecoder) inTable(ctx context.Context, wanted []int, lookUp lookUpFun
 		if !compatible {
 			return outcome
 		}
-		return lookUp(conn, &now.table, renamed)
+		return lookUp(conn, now, renamed)
 	})
 }
 

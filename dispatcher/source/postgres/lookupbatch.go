@@ -22,13 +22,8 @@ const firstLookupRows, lookupGrowth = 16, 8
 // lookupBatch holds transactions that wait for a lookup.
 type lookupBatch struct {
 	decoder rowDecoder // its chunk has the changes of all held transactions
-	held    []heldTransaction
+	held    []dispatcher.Transaction
 	maxRows int
-}
-
-type heldTransaction struct {
-	tx  dispatcher.Transaction
-	end int // of its changes in the chunk
 }
 
 // canHold reports whether a transaction's rows need a lookup, and are few enough to share one.
@@ -52,8 +47,8 @@ func (r *trackedReader) hold(ctx context.Context, tx dispatcher.Transaction, row
 		return err
 	}
 	r.missing.Store(false)
-	d.xids, d.lookupAt = append(d.xids, xid), tx.Position.TS
-	b.held = append(b.held, heldTransaction{tx: tx, end: len(d.chunk)})
+	d.xids, d.ends, d.lookupAt = append(d.xids, xid), append(d.ends, len(d.chunk)), tx.Position.TS
+	b.held = append(b.held, tx)
 	if len(d.chunk) < max(b.maxRows, firstLookupRows) && d.bytes < chunkBytes {
 		return nil
 	}
@@ -71,10 +66,10 @@ func (r *trackedReader) releaseHeld(ctx context.Context) error {
 	b.decoder, b.held = rowDecoder{}, nil
 	d.yield = func(chunk []dispatcher.Change) error {
 		start := 0
-		for _, h := range held {
-			h.tx.Changes = slices.Clip(chunk[start:h.end])
-			r.ready = append(r.ready, h.tx)
-			start = h.end
+		for n, end := range d.ends {
+			held[n].Changes = slices.Clip(chunk[start:end])
+			r.ready = append(r.ready, held[n])
+			start = end
 		}
 		b.maxRows = min(chunkRows, lookupGrowth*len(chunk), chunkBytes/(d.lookedUp/len(chunk)+1))
 		return nil

@@ -138,6 +138,9 @@ func (r *trackedReader) queueRepair(ctx context.Context, ts uint64, m *message) 
 		lookUp := &repairLookUp{conn: conn, table: &now.table, shape: shapeOfTable(&now.table), span: r.spec.Span}
 		err := lookUp.run(ctx, r.access, repair)
 		changes = lookUp.changes
+		for i := range changes {
+			changes[i].ReadUpTo = now.readAt
+		}
 		return err
 	})
 	if _, ofTable := errors.AsType[*dispatcher.TableError](err); ofTable {

@@ -24,7 +24,8 @@ import (
 //
 // The decoder first takes missing values from the old tuple, which has all columns under REPLICA IDENTITY FULL. It reads
 // the rest from the source's table, with one query per chunk. Those values can be newer than the transaction; live.go
-// explains why the replica still converges.
+// explains why the replica still converges. Until it has, no sync point may be recorded, so such a change says how new it may
+// be. A row whose xmin is the change's own transaction is not newer, which lets a busy table have sync points too.
 
 // A chunk ends with the first row that reaches one of these limits.
 const (
@@ -37,6 +38,7 @@ type rowDecoder struct {
 	access *tableAccess
 	span   fsm.Span
 	xids   []uint32 // of the rows' transactions
+	ends   []int    // in a lookupBatch, the end of each transaction's changes in the chunk
 	// lookupAt is the position of the rows. A lookup is late if the event triggers have logged a change of the table after
 	// it; see latelookup.go.
 	lookupAt uint64
@@ -221,15 +223,18 @@ func (d *rowDecoder) lookUp(ctx context.Context) error {
 		byKey[c.Key] = append(byKey[c.Key], i)
 		keys[n] = values
 	}
-	return d.inTable(ctx, wanted, func(conn *pgconn.PgConn, now *table, names []string) error {
-		query, err := d.prepareLookUp(ctx, conn, now, names, keys)
+	return d.inTable(ctx, wanted, func(conn *pgconn.PgConn, now *liveTable, names []string) error {
+		query, err := d.prepareLookUp(ctx, conn, &now.table, names, keys)
 		if err != nil {
 			return err
+		}
+		for _, i := range d.incomplete {
+			d.chunk[i].ReadUpTo = now.readAt
 		}
 		result := conn.ExecParams(ctx, query, nil, nil, nil, nil)
 		var p *changelog.Problem
 		for p == nil && result.NextRow() {
-			p = d.complete(wanted, result.Values(), byKey)
+			p = d.complete(wanted, result.Values(), byKey, now.changedAt > d.lookupAt)
 		}
 		switch _, err := result.Close(); {
 		case isOutdatedLookup(err):
@@ -249,7 +254,7 @@ func isOutdatedLookup(err error) bool {
 	return ok && (pg.Code == "42703" || strings.HasPrefix(pg.Code, "22")) // undefined_column, and the class data_exception
 }
 
-// prepareLookUp returns the query for the named columns of the rows with the keys. The names begin with those of the key.
+// prepareLookUp returns the query for the named columns and the xmin of the rows with the keys. The names begin with those of the key.
 func (d *rowDecoder) prepareLookUp(ctx context.Context, conn *pgconn.PgConn, t *table, names []string, keys [][]string) (string, error) {
 	key, err := d.access.keyOrder(ctx, conn, t)
 	if err != nil {
@@ -260,11 +265,12 @@ func (d *rowDecoder) prepareLookUp(ctx context.Context, conn *pgconn.PgConn, t *
 		return "", copyNeeded(d.shape.table, "has another primary key at the source")
 	}
 	_, err = querySimple(ctx, conn, "SET LOCAL "+printPath)
-	return fmt.Sprintf("SELECT %s FROM ONLY %s AS t WHERE %s", strings.Join(names, ", "), quoteTable(t.ref()), key.oneOf(keys)), err
+	return fmt.Sprintf("SELECT %s, t.xmin FROM ONLY %s AS t WHERE %s", strings.Join(names, ", "), quoteTable(t.ref()), key.oneOf(keys)), err
 }
 
-// complete fills in the changes of one row that was looked up.
-func (d *rowDecoder) complete(wanted []int, values [][]byte, byKey map[string][]int) (p *changelog.Problem) {
+// complete fills in the changes of one row that was looked up. late means that the table has been altered since, which can change a
+// row's values and keep its xmin.
+func (d *rowDecoder) complete(wanted []int, values [][]byte, byKey map[string][]int, late bool) (p *changelog.Problem) {
 	if len(values) == 0 {
 		return d.access.upstream.loc.rowTooLarge(d.shape.table)
 	}
@@ -283,6 +289,15 @@ func (d *rowDecoder) complete(wanted []int, values [][]byte, byKey map[string][]
 				columns[at] = row[at]
 			}
 		}
+		if !late && textRow(values).number(len(wanted)) == uint64(d.xidOf(i)) {
+			d.chunk[i].ReadUpTo = 0
+		}
 	}
 	return p
+}
+
+// xidOf returns the transaction of a change in the chunk.
+func (d *rowDecoder) xidOf(change int) uint32 {
+	n, _ := slices.BinarySearch(d.ends, change+1)
+	return d.xids[n]
 }
