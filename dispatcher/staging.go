@@ -24,6 +24,8 @@ type Staging struct {
 	Active bool
 	// Alters is set if the swap has to change the replica's columns or key.
 	Alters bool
+	// Joint is set if one transaction has reloaded the table and others of its tree, so that they must be swapped together.
+	Joint bool
 	// Filled is set once the range has been copied, and ReadUpTo is then that of its [CopyProgress]. The range is streamed from
 	// then on, so the gap is not passed to the source.
 	Filled   bool

@@ -42,7 +42,8 @@ type Step struct {
 	Before *Partitioning
 	// Truncate removes the rows before the actions are applied.
 	Truncate bool
-	// Reload is set with Truncate if the transaction then fills the table again. Readers should not see it empty in between.
+	// Reload is set with Truncate if the transaction then fills the table again, or another one that it has truncated. Readers
+	// should not see it empty in between.
 	Reload *Reload
 	// Actions lead to Table: drops, then renames, type changes, dropped NOT NULL constraints and additions. Unless Copy is
 	// set, they leave the text of all values unchanged.
@@ -57,6 +58,8 @@ type Step struct {
 type Reload struct {
 	// Table is the definition of those rows, or nil if it is unknown.
 	Table *Table
+	// Empty is set if only other tables get rows. That matters where readers see them together, as partitions of one parent.
+	Empty bool
 }
 
 // Migration returns the change that applies the steps.

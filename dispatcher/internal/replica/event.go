@@ -41,6 +41,8 @@ type Event struct {
 	transactional bool        // DDL can be rolled back
 	stages        bool        // see staging.go
 	updates       []gapUpdate // stored with the record
+	// jointReloads is the result of findJointReloads.
+	jointReloads map[fsm.TableRef]bool
 	// before has the replicas that had been written before the barrier, by their source tables.
 	before map[fsm.TableRef]*replicaBefore
 	// resumed is set if the journal shows that an earlier attempt was interrupted. step is the last DDL statement that it

@@ -12,6 +12,8 @@ import (
 const (
 	gapStatePrefix = "stale_since="
 	gapStateFormat = gapStatePrefix + "%d staged=%t alters=%t filled=%t read_up_to=%d"
+	// jointSuffix follows that state. Release 0.7.0 and earlier ignore it.
+	jointSuffix = " joint"
 )
 
 func encodeCursor(g *dispatcher.Gap) string {
@@ -19,7 +21,11 @@ func encodeCursor(g *dispatcher.Gap) string {
 	if g.StaleSinceMS == 0 && !s.Active {
 		return g.After
 	}
-	return fmt.Sprintf(gapStateFormat, g.StaleSinceMS, s.Active, s.Alters, s.Filled, s.ReadUpTo) + ";" + g.After
+	state := fmt.Sprintf(gapStateFormat, g.StaleSinceMS, s.Active, s.Alters, s.Filled, s.ReadUpTo)
+	if s.Joint {
+		state += jointSuffix
+	}
+	return state + ";" + g.After
 }
 
 // decodeCursor moves the state out of g.After.
@@ -30,6 +36,7 @@ func decodeCursor(g *dispatcher.Gap) error {
 	state, cursor, _ := strings.Cut(g.After, ";")
 	g.After = cursor
 	s := &g.Staging
+	state, s.Joint = strings.CutSuffix(state, jointSuffix)
 	_, err := fmt.Sscanf(state, gapStateFormat, &g.StaleSinceMS, &s.Active, &s.Alters, &s.Filled, &s.ReadUpTo)
 	return err
 }

@@ -96,6 +96,11 @@ func (e *Event) applySteps(ctx context.Context, steps []schema.Step) error {
 			unchanged = append(unchanged, &steps[i])
 		}
 	}
+	var err error
+	e.jointReloads, err = e.findJointReloads(ctx, steps)
+	if err != nil {
+		return err
+	}
 	trees, err := e.prepareTrees(ctx, steps)
 	if err != nil {
 		return err
@@ -294,6 +299,9 @@ func (e *Event) update(ctx context.Context, t *target, s *schema.Step, reset boo
 	case t.protected && gap.Reason != "": // the user's rows are still there
 		hasRows.Detail += "; the last attempt failed: " + gap.Detail
 		return &hasRows, nil
+	}
+	if gap != nil {
+		gap.Staging.Joint = e.jointReloads[s.To] || isJoint(t.gaps)
 	}
 	return gap, e.recordDefinition(ctx, t, s, isSkipped(gap))
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/schema"
+	"github.com/weir-project/weir/fsm"
 )
 
 // A source transaction that truncates a table and fills it again is a *reload*. Its truncation is a barrier, and its rows follow
@@ -17,10 +18,45 @@ import (
 // starts over with an empty staging table that is filled too, so any swap barrier succeeds, however often the table is reloaded.
 //
 // If the step alters the table as well, or the replica's state is not known, an ordinary new copy keeps the old rows instead.
+//
+// Readers of a parent see all its partitions at once. If a transaction truncates several of them and fills any, all are therefore
+// staged, even those that were empty or stay empty. Their gaps are *joint* until they are swapped together (swap.go), also if a
+// copy replaces the reload of one.
 
-// keepsRowsThrough reports whether a step is a reload during which the replica has rows for its readers.
+// findJointReloads returns the names of the steps' tables that are reloaded together with others of their family.
+func (e *Event) findJointReloads(ctx context.Context, steps []schema.Step) (map[fsm.TableRef]bool, error) {
+	joint, reloads := map[fsm.TableRef]bool{}, map[string]*schema.Step{}
+	for i := range steps {
+		if s := &steps[i]; s.Reload != nil && e.stages {
+			reloads[e.db.nameOf(s.From)] = s
+		}
+	}
+	for name, s := range reloads {
+		if name == "" || s.Reload.Empty || joint[s.To] {
+			continue
+		}
+		family, err := e.db.family(ctx, e.Tx, name)
+		if err != nil {
+			return nil, err
+		}
+		family = slices.DeleteFunc(family, func(member string) bool { return reloads[member] == nil })
+		for _, member := range family {
+			joint[reloads[member].To] = len(family) > 1
+		}
+	}
+	return joint, nil
+}
+
+func isJoint(gaps []dispatcher.Gap) bool {
+	return slices.ContainsFunc(gaps, func(g dispatcher.Gap) bool { return g.Staging.Joint })
+}
+
+// keepsRowsThrough reports whether a step is a reload during which the replica must stay as it is for its readers.
 func (e *Event) keepsRowsThrough(s *schema.Step, t *target) bool {
-	return s.Reload != nil && t.rows && e.stages
+	if s.Reload == nil || !e.stages {
+		return false
+	}
+	return e.jointReloads[s.To] || (t.rows && !s.Reload.Empty)
 }
 
 // canStageReload reports whether a staging table can take a reload's rows as they are streamed.

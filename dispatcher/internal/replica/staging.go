@@ -126,9 +126,12 @@ func (e *Event) restart(ctx context.Context, t *target, want *Layout, s *schema.
 
 // awaitsFirstCopy reports whether the gaps are those of firstStagedGap.
 func awaitsFirstCopy(gaps []dispatcher.Gap) bool {
-	return len(gaps) > 0 && !slices.ContainsFunc(gaps, func(g dispatcher.Gap) bool {
-		return !g.Staging.Active || g.StaleSinceMS != 0 || (g.Reason != dispatcher.ReasonCopyNeeded && g.Reason != dispatcher.ReasonCopyDeferred)
-	})
+	return len(gaps) > 0 && !slices.ContainsFunc(gaps, func(g dispatcher.Gap) bool { return !g.Staging.Active || g.StaleSinceMS != 0 || !awaitsBarrier(g) })
+}
+
+// awaitsBarrier reports whether a gap's copy begins by itself, with a later barrier.
+func awaitsBarrier(g dispatcher.Gap) bool {
+	return g.Reason == dispatcher.ReasonCopyNeeded || g.Reason == dispatcher.ReasonCopyDeferred
 }
 
 // firstStagedGap makes the dispatcher of an empty table request the barrier that creates a staging table.
@@ -238,6 +241,10 @@ func (w *Writer) StageCopies() { w.stages = true }
 func (w *Writer) ReadyToSwap(ctx context.Context) (tables []dispatcher.TableName, err error) {
 	err = w.calls.read(ctx, func(ctx context.Context, tx sqltoken.Tx) error {
 		group, err := w.cfg.Database.filledGroup(ctx, tx, &w.cfg.Spec, w.table, w.cfg.Spec.Table.Ref())
+		// The members of a reload are all ready at once, and one barrier is enough for them.
+		if len(group) > 0 && group[0].name != w.table && !slices.ContainsFunc(group, (*stagedCopy).alters) {
+			return err
+		}
 		for _, c := range group {
 			tables = append(tables, dispatcher.TableName(c.source))
 		}
@@ -294,6 +301,7 @@ func (bw *batchWriter) progressGaps(old []dispatcher.Gap, p *dispatcher.CopyProg
 	for i := range old {
 		gap.Staging.Active = gap.Staging.Active || old[i].Staging.Active
 		gap.Staging.Alters = gap.Staging.Alters || old[i].Staging.Alters
+		gap.Staging.Joint = gap.Staging.Joint || old[i].Staging.Joint
 		gap.Staging.ReadUpTo = max(gap.Staging.ReadUpTo, old[i].Staging.ReadUpTo)
 	}
 	if since := dispatcher.StaleSince(old); since != 0 || gap.Staging.Active {

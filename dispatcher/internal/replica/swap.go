@@ -20,7 +20,8 @@ import (
 // There are two complications:
 //
 //   - Partitions share their columns, which can get another type only while all partitions are empty. Those whose swap alters
-//     them form a group, which waits for its last member and is swapped together.
+//     them form a group, which waits for its last member and is swapped together. So do those that one transaction has
+//     reloaded (reload.go).
 //   - MySQL cannot alter a table inside a transaction. It builds a table like the replica, and exchanges the two by name. Its
 //     grants and views refer to names, so they stay.
 
@@ -58,6 +59,9 @@ func (c *stagedCopy) alters() bool {
 	return slices.ContainsFunc(c.gaps, func(g dispatcher.Gap) bool { return g.Staging.Alters })
 }
 
+// isGrouped reports whether the table is swapped with those of its family for which the same holds.
+func (c *stagedCopy) isGrouped() bool { return c.alters() || isJoint(c.gaps) }
+
 // isStale is false if the replica was empty, and so has had its final definition since the copy began.
 func (c *stagedCopy) isStale() bool { return dispatcher.StaleSince(c.gaps) != 0 }
 
@@ -70,7 +74,8 @@ func (d *Database) family(ctx context.Context, tx sqltoken.Tx, name string) ([]s
 }
 
 // stagedAmong returns those of the replicas that have a staged gap and a staging table. A table that is dropped from the
-// changefeed leaves both behind, so the user can exclude it by dropping its staging table.
+// changefeed leaves both behind, so the user can exclude it by dropping its staging table. It also returns the members of a joint
+// reload that are about to get both.
 func (d *Database) stagedAmong(ctx context.Context, tx sqltoken.Tx, spec *dispatcher.SinkSpec, names []string) (list []*stagedCopy, err error) {
 	for _, name := range names {
 		registered, err := d.registered(ctx, tx, name)
@@ -80,6 +85,10 @@ func (d *Database) stagedAmong(ctx context.Context, tx sqltoken.Tx, spec *dispat
 		c, err := d.stagedCopy(ctx, tx, spec, name, registered.source)
 		if err != nil {
 			return nil, err
+		}
+		if isJoint(c.gaps) && slices.ContainsFunc(c.gaps, awaitsBarrier) {
+			list = append(list, c)
+			continue
 		}
 		if !isStaged(c.gaps) {
 			continue
@@ -101,7 +110,7 @@ func (d *Database) filledGroup(ctx context.Context, tx sqltoken.Tx, spec *dispat
 	if err != nil || !isFilled(own.gaps) {
 		return nil, err
 	}
-	if !own.alters() {
+	if !own.isGrouped() {
 		return []*stagedCopy{own}, nil
 	}
 	family, err := d.family(ctx, tx, name)
@@ -109,7 +118,7 @@ func (d *Database) filledGroup(ctx context.Context, tx sqltoken.Tx, spec *dispat
 		return nil, err
 	}
 	group, err := d.stagedAmong(ctx, tx, spec, family)
-	group = slices.DeleteFunc(group, func(c *stagedCopy) bool { return !c.alters() })
+	group = slices.DeleteFunc(group, func(c *stagedCopy) bool { return !c.isGrouped() })
 	switch {
 	case err != nil, slices.ContainsFunc(group, func(c *stagedCopy) bool { return !isFilled(c.gaps) }):
 		return nil, err

@@ -234,9 +234,14 @@ func (s scope) joins(name fsm.TableRef) bool {
 // change returns the migration's effects on all tables.
 func (m *migration) change(s scope) schema.Change {
 	var effects []schema.Effect
+	reloads := m.reloads()
 	for _, n := range m.order {
 		if n.before != nil || n.after != nil { // otherwise the transaction has created the table and dropped it again
-			effects = append(effects, n.effect())
+			effect := n.effect()
+			if reloads {
+				effect.Reload = n.reload()
+			}
+			effects = append(effects, effect)
 		}
 	}
 	return schema.MigrationOf(effects, s.joins)
@@ -273,7 +278,7 @@ func newStep(from fsm.TableRef, t *table, mode schema.CopyMode) schema.Step {
 // step describes a table that exists before and after the transaction.
 func (n *netChange) step() schema.Step {
 	step := newStep(n.before.ref(), n.after, n.mode)
-	step.Truncate, step.Reload, step.Before = n.truncated, n.reload(), n.before.partitioning()
+	step.Truncate, step.Before = n.truncated, n.before.partitioning()
 	// A TRUNCATE carries no definition, so newStep has rejected the table. But pgoutput sent it, so it can be replicated.
 	if !n.altered {
 		step.Reason, step.Detail = "", ""

@@ -159,6 +159,40 @@ func TestAReloadedTableIsNeverSeenEmpty(t *testing.T) {
 	}
 }
 
+func TestAReloadedPartitionedTableIsSeenOldOrNew(t *testing.T) {
+	const fill = "INSERT INTO tree SELECT n, %d FROM generate_series(%d, %[2]d + 499) n"
+	c, source, sink := pair(t, `CREATE TABLE tree (id int PRIMARY KEY, v int) PARTITION BY RANGE (id);
+		CREATE TABLE low PARTITION OF tree FOR VALUES FROM (0) TO (1000); CREATE TABLE rest PARTITION OF tree DEFAULT`, fmt.Sprintf(fill, 0, 0))
+	f := c.create(t, source, sink, "--table", "public.*")
+	f.wait(t)
+	const state = "SELECT count(*) || ' rows of ' || count(DISTINCT v) || ' load' FROM tree"
+	seen := map[string]bool{}
+	reading, stop := context.WithCancel(t.Context())
+	var reader sync.WaitGroup
+	reader.Go(func() {
+		for ; reading.Err() == nil; time.Sleep(time.Millisecond) {
+			if rows, err := sink.query(state); assert.NoError(t, err) {
+				seen[rows[0][0]] = true
+			}
+		}
+	})
+	defer reader.Wait()
+	defer stop()
+	// The rows move to the other partition, then to both, and then back.
+	for round, first := range []int{2000, 750, 0} {
+		source.exec(t, "TRUNCATE tree;"+fmt.Sprintf(fill, round+1, first))
+		f.requireEqualAfterWait(t, "low", "rest")
+	}
+	// A later change hides the definition of the reloaded tables, so they are copied instead.
+	f.pause(t)
+	source.exec(t, "TRUNCATE tree;"+fmt.Sprintf(fill, 9, 750), "ALTER TABLE tree ADD n int")
+	f.run(t, "changefeed", "resume", f.name)
+	f.requireEqualAfterWait(t, "low", "rest")
+	stop()
+	reader.Wait()
+	require.Equal(t, map[string]bool{"500 rows of 1 load": true}, seen)
+}
+
 func TestATableWithAUniqueIndexIsNotSplit(t *testing.T) {
 	const create = "CREATE TABLE t (id int PRIMARY KEY, v int UNIQUE)"
 	c, source, _ := pair(t, create+"; INSERT INTO t SELECT n, n FROM generate_series(1, 100) n")
