@@ -104,6 +104,9 @@ type Sink interface {
 	Accept(ctx context.Context, table fsm.TableRef, recovery uint64) error
 	// FirstKey returns a hash of the lowest key of a replica that has been written. It is never zero.
 	FirstKey(ctx context.Context, table fsm.TableRef) (hash uint32, empty bool, err error)
+	// MissingParts maps each of the source's tables that no changefeed has replicated to the sink to a table above it that readers
+	// find there, and that therefore lacks its rows. replicated has the changefeed's tables.
+	MissingParts(source *Source, replicated map[fsm.TableRef]bool) map[*Table]*Table
 	// Leftovers lists the tables that readers should no longer see. replicated has the changefeed's tables.
 	Leftovers(ctx context.Context, source *Source, replicated map[fsm.TableRef]bool) ([]Leftover, error)
 }

@@ -269,6 +269,30 @@ func (c *sinkCatalog) Leftovers(ctx context.Context, source *catalog.Source, rep
 	return found, nil
 }
 
+// MissingParts implements [catalog.Sink].
+func (c *sinkCatalog) MissingParts(source *catalog.Source, replicated map[fsm.TableRef]bool) map[*catalog.Table]*catalog.Table {
+	if c.db.Partitions == nil {
+		return nil
+	}
+	_, inUse := c.trees(replicated)
+	missing := map[*catalog.Table]*catalog.Table{}
+	var climb func(part, from *catalog.Table)
+	climb = func(part, from *catalog.Table) {
+		for _, parent := range from.Parents {
+			if inUse[c.db.nameOf(parent.Name)] {
+				missing[part] = parent
+			}
+			climb(part, parent)
+		}
+	}
+	for _, t := range source.Tables {
+		if name := c.db.nameOf(t.Name); !t.Partitioned && !c.claimed[name] && !c.claimedByOther[name] {
+			climb(t, t)
+		}
+	}
+	return missing
+}
+
 // trees returns the tables above any replica of the changefeed, and those that are its current replicas or above one.
 func (c *sinkCatalog) trees(replicated map[fsm.TableRef]bool) (above, inUse map[string]bool) {
 	above, inUse = map[string]bool{}, map[string]bool{}

@@ -176,3 +176,26 @@ func TestUnattachedReplicasAreAttached(t *testing.T) {
 	f.run(t, "changefeed", "resume", f.name)
 	f.awaitEqualParents(t)
 }
+
+func TestAParentThatLacksAPartIsReported(t *testing.T) {
+	partition := func(name string, year int) string {
+		return fmt.Sprintf("CREATE TABLE %s PARTITION OF sales FOR VALUES IN (%d); INSERT INTO sales VALUES (%[2]d)", name, year)
+	}
+	c, source, sink := pair(t, "CREATE TABLE sales (year int PRIMARY KEY) PARTITION BY LIST (year)", partition("first", 1), partition("secret", 2), orders)
+	f := c.create(t, source.with("exclude=secret"), sink, tableFlags("first", "orders")...)
+	f.wait(t)
+
+	source.exec(t, partition("added", 3))
+	require.Equal(t, "TABLE_NOT_REPLICATED", c.rejected(t, "changefeed", "wait", f.name).Reason)
+	found := f.awaitConcern(t, "public.added", "TABLE_NOT_REPLICATED")
+	require.Contains(t, found.Cause, "public.sales")
+	f.follow(t, found.Command)
+	f.wait(t)
+	require.Equal(t, [][]string{{"1"}, {"3"}}, sink.rows(t, "SELECT year FROM sales ORDER BY 1"))
+
+	source.exec(t, "CREATE TABLE child (PRIMARY KEY (id)) INHERITS (orders)")
+	require.Equal(t, "TABLE_NOT_REPLICATED", c.rejected(t, "changefeed", "wait", f.name).Reason)
+	f.run(t, "table", "drop", f.name, "--table", "child")
+	f.wait(t)
+	f.awaitHealth(t, "ok")
+}

@@ -2,6 +2,7 @@ package reconcile
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 
@@ -24,12 +25,30 @@ func (c *comparison) compareMembership() {
 	if !c.byID() {
 		return
 	}
+	c.missingParts = c.findMissingParts()
 	outsiders := c.checkOutsiders()
 	for _, t := range c.source.Tables {
-		if c.known[t] == nil && !t.Partitioned && outsiders[t] == 0 && c.selection(t.Name).InScope {
+		switch {
+		case c.known[t] != nil, t.Partitioned, outsiders[t] != 0:
+		case c.selection(t.Name).InScope:
 			c.checkUnknown(t)
+		case c.missingParts[t] != nil:
+			c.record(t.ID, t.Name, fsm.Undecided)
 		}
 	}
+}
+
+// findMissingParts returns the partitions and inheritance children whose rows a parent at the sink lacks, each with that parent. The
+// scope goes by names, so it can miss one although it has all the others. Only the user can say that the parent may be incomplete, by
+// dropping the table from the changefeed or excluding it.
+func (c *comparison) findMissingParts() map[*catalog.Table]*catalog.Table {
+	if c.Sink == nil {
+		return nil
+	}
+	missing := c.Sink.MissingParts(c.source, c.names)
+	unlessExcluded := feeduri.Selector(c.task.GetSource(), &weirv1.TablePatterns{Exclude: c.request.GetPatterns().GetExclude()})
+	maps.DeleteFunc(missing, func(t, _ *catalog.Table) bool { return !unlessExcluded(t.Name).InScope })
+	return missing
 }
 
 // checkKnown checks one of the changefeed's tables. t is its counterpart at the source, or nil.
@@ -87,7 +106,7 @@ func (c *comparison) checkOutsiders() map[*catalog.Table]fsm.Standing {
 			continue
 		case c.known[t] != nil: // the user has added it, and binding it removes the outsider
 			continue
-		case standing.AwaitsUser() && refOf(o.GetTable()) != t.Name && !c.selection(t.Name).InScope:
+		case c.isMoot(o, t):
 			c.record(t.ID, t.Name, 0)
 			continue
 		case o.GetSourceId() == 0, standing.AwaitsUser() && refOf(o.GetTable()) != t.Name:
@@ -103,6 +122,15 @@ func (c *comparison) checkOutsiders() map[*catalog.Table]fsm.Standing {
 		}
 	}
 	return standings
+}
+
+// isMoot reports whether the user need no longer decide about an outsider, which is the source's table t.
+func (c *comparison) isMoot(o *weirv1.Outsider, t *catalog.Table) bool {
+	standing := fsm.Standing(o.GetStanding())
+	if !standing.AwaitsUser() || c.selection(t.Name).InScope || c.missingParts[t] != nil {
+		return false
+	}
+	return standing == fsm.Undecided || refOf(o.GetTable()) != t.Name
 }
 
 // record has the changefeed store a table's standing.
@@ -126,7 +154,9 @@ func (c *comparison) askUser(t *catalog.Table, standing fsm.Standing) {
 		Detail:   "the table is within the changefeed's scope, and nothing shows whether it was missed or left out",
 		NextStep: "Add it with the command below, or leave it out with: " + c.command("drop", t.Name), Command: c.command("add", t.Name),
 	}
-	if standing == fsm.Successor {
+	if parent := c.missingParts[t]; parent != nil {
+		d.Detail = "it is a part of " + parent.Name.String() + ", which therefore lacks its rows at the sink"
+	} else if standing == fsm.Successor {
 		d.Detail, d.Unselected = "a table that was not selected has taken this name from a replicated one", true
 	}
 	c.add(d, t.ID)

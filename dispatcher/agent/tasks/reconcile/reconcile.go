@@ -40,8 +40,11 @@ type comparison struct {
 
 	source *catalog.Source
 	// known has the changefeed's tables by their counterparts at the source, and names has their names.
-	known  map[*catalog.Table]*weirv1.KnownTable
-	names  map[fsm.TableRef]bool
+	known map[*catalog.Table]*weirv1.KnownTable
+	names map[fsm.TableRef]bool
+	// missingParts is the result of findMissingParts.
+	missingParts map[*catalog.Table]*catalog.Table
+
 	result *weirv1.ReconciliationResult
 }
 
