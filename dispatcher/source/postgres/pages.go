@@ -95,6 +95,11 @@ func (c *pagedCopy) prepare(ctx context.Context) error {
 		if cmp.Or(t.checkPublished(), t.checkRowSecurity()) != nil {
 			return skipAt(cmp.Or(t.checkPublished(), t.checkRowSecurity()))
 		}
+		if !t.published { // so no table stops that is being replicated
+			if err := refuseUndetected(ctx, conn, &t.table); err != nil {
+				return err
+			}
+		}
 		c.definition, err = readDefinition(ctx, conn, &t.table)
 		if err == nil {
 			c.limit, err = firstLimit(ctx, conn, &t.table)

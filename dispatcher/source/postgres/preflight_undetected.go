@@ -4,14 +4,18 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
+
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/internal/changelog"
 	"github.com/weir-project/weir/dispatcher/internal/preflight"
 )
 
 // Weir learns of a change from the stream or, if it was not logged, by comparing the catalogs. Three kinds of column allow a replica to
 // differ from its source although neither shows anything, so that health would stay ok. The check looks for them in the source's
-// catalog, and a request cannot add a table with one of the first two.
+// catalog, and a request cannot add a table with one of the first two. One that joins by itself is skipped before its first copy.
 const (
 	// riskName is a column of type regclass or a similar one. It stores an oid, but is replicated as the object's name. Renaming
 	// that object changes the value without a write to the row.
@@ -71,6 +75,17 @@ func (c *checker) checkUndetected(ctx context.Context) error {
 		c.found.Tables = append(c.found.Tables, p.Of(name))
 	}
 	return err
+}
+
+// refuseUndetected returns the error that skips a table if the check would reject it.
+func refuseUndetected(ctx context.Context, conn *pgconn.PgConn, t *table) error {
+	rows, err := queryPrepared(ctx, conn, fmt.Sprintf(`%s SELECT kind FROM (%s UNION ALL %s) AS found (id, kind)
+		WHERE id = $1::oid AND kind <> '%s' ORDER BY 1`, riskyTypes, riskyColumns, riskyKeys, riskEnum), strconv.FormatUint(uint64(t.OID), 10))
+	if err != nil || len(rows) == 0 {
+		return err
+	}
+	p := undetectedProblem(dispatcher.TableName(t.ref()), rows[0].at(0))
+	return skipAt(&changelog.Problem{Reason: p.Reason, Text: p.Detail, NextStep: p.Remedy})
 }
 
 func undetectedProblem(name dispatcher.TableName, risk string) preflight.Problem {

@@ -191,15 +191,31 @@ func TestAKeyThatChangesInTheConversionIsReported(t *testing.T) {
 	t.Parallel()
 	c := sharedCluster(t)
 	source := c.install(t, newDB(t, postgres15).sibling(t, "ENCODING 'EUC_JP' LOCALE 'C' TEMPLATE template0"))
-	source.exec(t, orders)
+	source.exec(t, "CREATE TABLE twice (n int, k int, PRIMARY KEY (n, k)); CREATE TABLE once (k int PRIMARY KEY, v text)")
 	f := c.create(t, source, newDB(t, postgres), "--table", "public.*")
-	f.pause(t) // so that the tables begin with a copy of these rows
-	source.exec(t, `CREATE TABLE twice (n int, k text, PRIMARY KEY (n, k)); CREATE TABLE once (k text PRIMARY KEY, v text);
+	f.wait(t)
+	f.pause(t) // so that the tables get a copy of these rows
+	source.exec(t, `ALTER TABLE twice ALTER k TYPE text; ALTER TABLE once ALTER k TYPE text; CREATE TABLE later (k text PRIMARY KEY);
 		INSERT INTO twice SELECT n, CASE n WHEN 3000 THEN convert_from('\x8ff3fd', 'EUC_JP') ELSE 'a' END FROM generate_series(1, 4000) n;
 		INSERT INTO once SELECT convert_from('\xadb5', 'EUC_JP') || n, convert_from('\x8ff3fd', 'EUC_JP') FROM generate_series(1, 4000) n`)
 	_, create := c.plan(source, newDB(t, postgres), "--table", "once")
 	require.Equal(t, "CHANGE_UNDETECTED", c.rejected(t, create...).Reason)
 	f.run(t, "changefeed", "resume", f.name)
 	require.Equal(t, "SOURCE_ENCODING", f.awaitSkipped(t, "twice").Reason)
+	require.Equal(t, "CHANGE_UNDETECTED", f.awaitSkipped(t, "later").Reason)
 	f.awaitEqual(t, "once")
+}
+
+func TestATableThatJoinsByItselfGetsTheCheckForUndetectedChanges(t *testing.T) {
+	c, source, sink := pair(t, orders, "CREATE TABLE outside (id int PRIMARY KEY, r regclass[])")
+	f := c.create(t, source, sink, "--table", "o*s")
+	f.wait(t)
+	source.exec(t, "CREATE TABLE objects (id int PRIMARY KEY, r regclass); INSERT INTO objects VALUES (1, 'orders')",
+		"ALTER TABLE outside RENAME TO others")
+	for _, table := range []string{"objects", "others"} {
+		require.Equal(t, "CHANGE_UNDETECTED", f.awaitSkipped(t, table).Reason)
+	}
+	source.exec(t, "ALTER TABLE objects ALTER r TYPE text", "DROP TABLE others")
+	f.awaitEqual(t)
+	f.awaitHealth(t, "ok")
 }
