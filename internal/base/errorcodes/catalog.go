@@ -409,12 +409,13 @@ var catalog = []section{
 		{"TABLE_SKIPPED", "A table's changes are discarded.", "Follow its remedy in `weir changefeed get`."},
 		{
 			"TABLE_NOT_REPLICATED",
-			"A source table has a selected name, but [has not joined the changefeed](replication/tables.md#reconciliation).",
+			"A source table has a selected name or a replicated parent, but [has not joined the changefeed](replication/tables.md#reconciliation).",
 			"Run the command that `weir changefeed get` shows.",
 		},
 		{
 			"REPLICA_UNVERIFIED",
-			"Someone has [replaced or rewritten a replica](replication/sink-problems.md#a-replica-was-replaced), and Weir is comparing its rows.",
+			"Someone has [replaced or rewritten a replica](replication/sink-problems.md#a-replica-was-replaced), or the source has crashed. " +
+				"Weir is comparing the rows.",
 			"Wait.",
 		},
 		{
