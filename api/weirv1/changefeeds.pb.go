@@ -1977,7 +1977,7 @@ type UpdateChangefeedRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Header *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	Name   string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// URI of the source; unchanged if empty. A PostgreSQL URI with neither new_tables nor exclude keeps those options.
+	// URI of the source; unchanged if empty. Here and in sink, an option that the URI omits is kept, and NAME= removes it.
 	Source string `protobuf:"bytes,3,opt,name=source,proto3" json:"source,omitempty"`
 	// Sync point interval in ts units; 0 disables sync points. Unchanged if not set.
 	SyncPointEvery *uint64 `protobuf:"varint,4,opt,name=sync_point_every,json=syncPointEvery,proto3,oneof" json:"sync_point_every,omitempty"`

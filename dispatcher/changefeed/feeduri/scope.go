@@ -76,13 +76,3 @@ func DescribeNewTables(source string, patterns Patterns) (include, exclude []str
 func WithoutNoPattern(patterns []string) []string {
 	return slices.DeleteFunc(slices.Clone(patterns), func(pattern string) bool { return pattern == fsm.NoPattern })
 }
-
-// KeepScope returns the URI to store when a changefeed's source changes from current to next. Unless next has scope options
-// of its own, it inherits those of current. Otherwise a mere change of address would make excluded tables join.
-func KeepScope(current, next string) string {
-	kept, given := optionsOf(current), optionsOf(next)
-	if !fsm.HasSlot(current) || !fsm.HasSlot(next) || given.Has(optionNewTables) || given.Has(optionExclude) {
-		return next
-	}
-	return withOption(withOption(next, optionNewTables, kept[optionNewTables]...), optionExclude, kept[optionExclude]...)
-}

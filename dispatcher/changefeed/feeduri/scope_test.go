@@ -6,16 +6,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestScopeIsStoredInTheSourceAndOutlastsAnUpdate(t *testing.T) {
+func TestScopeIsStoredInTheSource(t *testing.T) {
 	const scope = "new_tables=ignore&exclude=*.tmp_*&exclude=a%26passfile%3Db"
 	source := (&Creation{
 		Source: "postgres://u@a/db?ddl=recopy", NewTables: "ignore", Exclude: []string{"*.tmp_*", "a&passfile=b"},
 	}).ScopedSource()
 	require.Equal(t, "postgres://u@a/db?ddl=recopy&"+scope, source)
-	require.Equal(t, "postgres://u@b/db?"+scope, KeepScope(source, "postgres://u@b/db"))
-	for _, next := range []string{"", "wal2json:/log", "postgres://u@b/db?new_tables=add"} {
-		require.Equal(t, next, KeepScope(source, next))
-	}
 }
 
 func TestScopeNeedsPgoutput(t *testing.T) {

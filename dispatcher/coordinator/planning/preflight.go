@@ -41,7 +41,7 @@ func unvalidatedTask(req proto.Message, target Target) *weirv1.Task {
 	case *weirv1.AddTablesRequest:
 		added = r.GetTables()
 	case *weirv1.UpdateChangefeedRequest:
-		target.Source = feeduri.KeepScope(target.Source, r.GetSource())
+		target.Source = feeduri.Updated(target.Source, r.GetSource())
 	default:
 		return nil
 	}
@@ -56,11 +56,11 @@ func unvalidatedTask(req proto.Message, target Target) *weirv1.Task {
 // updateTask checks the new source or sink of a changefeed. It is nil if the request changes neither.
 func updateTask(r *weirv1.UpdateChangefeedRequest, target Target) *weirv1.Task {
 	if r.GetSource() != "" {
-		target.Source = feeduri.KeepScope(target.Source, r.GetSource())
+		target.Source = feeduri.Updated(target.Source, r.GetSource())
 	}
-	switch {
-	case r.GetSink() != "" && r.GetSink() != target.Sink:
-		target.Sink = r.GetSink()
+	switch sink := feeduri.Updated(target.Sink, r.GetSink()); {
+	case sink != "" && sink != target.Sink:
+		target.Sink = sink
 		return existingTask(target, weirv1.PreflightPurpose_PREFLIGHT_PURPOSE_REPLACE_SINK)
 	case r.GetSource() != "":
 		return endsTask(target, weirv1.PreflightPurpose_PREFLIGHT_PURPOSE_UPDATE)

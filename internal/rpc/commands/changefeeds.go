@@ -52,8 +52,12 @@ func CreationOf(req *weirv1.CreateChangefeedRequest) *feeduri.Creation {
 
 func updateChangefeed(view *fsm.View, req *weirv1.UpdateChangefeedRequest) (fsm.Command, error) {
 	feed, _ := view.Changefeed(req.GetName())
+	if feeduri.LosesScope(feed.Source, req.GetSource()) {
+		return nil, apierror.Malformed("source", "is not PostgreSQL, so the changefeed would lose its options exclude and new_tables").
+			Next("if that is intended, first remove them: update the current URI with ?exclude=&new_tables=")
+	}
 	update := fsm.UpdateChangefeed{
-		Name: req.GetName(), Source: feeduri.KeepScope(feed.Source, req.GetSource()), HasSyncPoints: req.SyncPointEvery != nil,
+		Name: req.GetName(), Source: feeduri.Updated(feed.Source, req.GetSource()), HasSyncPoints: req.SyncPointEvery != nil,
 		SyncPointEvery: req.GetSyncPointEvery(),
 	}
 	if req.GetSink() == "" {
@@ -63,7 +67,7 @@ func updateChangefeed(view *fsm.View, req *weirv1.UpdateChangefeedRequest) (fsm.
 		return nil, apierror.Malformed("sink",
 			"must be a sqlite, postgres or mysql URI, because no other sink can be compared with the current one")
 	}
-	return &fsm.ReplaceSink{Update: update, Sink: req.GetSink(), StatusAt: feed.StatusAt}, nil
+	return &fsm.ReplaceSink{Update: update, Sink: feeduri.Updated(feed.Sink, req.GetSink()), StatusAt: feed.StatusAt}, nil
 }
 
 func resumeChangefeed(view *fsm.View, req *weirv1.ResumeChangefeedRequest) (fsm.Command, error) {
