@@ -95,11 +95,16 @@ func lacksProcess(ctx context.Context, conn *sql.Conn) bool {
 	return hasErrorNumber(conn.QueryRowContext(ctx, "SELECT count(*) FROM information_schema.innodb_trx").Scan(&transactions), needsProcess)
 }
 
-// firstDenied describes the privileges that the account lacks on the first table that it cannot write. One grant on the
-// database covers the others too.
+// firstDenied describes the privileges that the account lacks on the first table that it cannot write, or whose triggers it cannot see.
+// One grant on the database covers the others too.
 func firstDenied(ctx context.Context, conn *sql.Conn, tables []dispatcher.TableName) (string, error) {
+	grants, err := readTriggerGrants(ctx, conn)
+	if err != nil {
+		return "", err
+	}
 	// No account has a grant on a table of this name, so its privileges are those on the whole database.
-	if missing, err := missingPrivileges(ctx, conn, replica.ReservedPrefix+"any_table"); err != nil || len(missing) == 0 {
+	const anyTable = replica.ReservedPrefix + "any_table"
+	if missing, err := missingPrivileges(ctx, conn, anyTable); err != nil || (len(missing) == 0 && grants.covers(anyTable)) {
 		return "", err
 	}
 	names := []string{sqltoken.FenceTable, replica.TablesTable}
@@ -115,6 +120,9 @@ func firstDenied(ctx context.Context, conn *sql.Conn, tables []dispatcher.TableN
 		}
 		if len(missing) > 0 {
 			return strings.Join(missing, ", ") + " on table " + name, nil
+		}
+		if !strings.HasPrefix(name, replica.ReservedPrefix) && !grants.covers(name) {
+			return "TRIGGER, without which it cannot see whether a trigger would change rows, on table " + name, nil
 		}
 	}
 	return "", nil

@@ -50,6 +50,17 @@ func TestPreflightRemediesGiveAccess(t *testing.T) {
 			remedy(guest, "SINK_DENIED", "Access denied")
 			query(t, admin, "REVOKE INSERT, UPDATE, DELETE, CREATE ON "+admin.Name+".* FROM "+account)
 			remedy(guest, "SINK_DENIED", "lacks INSERT, UPDATE, DELETE, CREATE on table")
+			query(t, admin, "REVOKE TRIGGER ON "+admin.Name+".* FROM "+account)
+			remedy(guest, "SINK_DENIED", "lacks TRIGGER")
+
+			// From here on, the account has that privilege only through a role.
+			role := admin.Name + "_role"
+			query(t, admin, "REVOKE TRIGGER ON "+admin.Name+".* FROM "+account)
+			query(t, admin, "CREATE ROLE "+role)
+			query(t, admin, "GRANT TRIGGER ON "+admin.Name+".* TO "+role)
+			query(t, admin, "GRANT "+role+" TO "+account)
+			require.Contains(t, check(guest)[0].Detail, "lacks TRIGGER", "the role is not active")
+			query(t, admin, "SET DEFAULT ROLE "+role+map[database.Kind]string{database.MariaDB: " FOR ", database.MySQL: " TO "}[kind]+account)
 			warnings := check(guest)
 			require.Len(t, warnings, 1)
 			require.True(t, warnings[0].Warning)
