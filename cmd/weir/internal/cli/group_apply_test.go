@@ -47,7 +47,9 @@ func TestAnExportAppliesWithoutADifference(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newClusterRig(t)
 		r.must("group create named --named --require zone=1 --spread-by rack --max-shards-per-worker 9 --max-failing-shards 0 --protect")
-		r.must("group add named null 007 1e3 no a,b [x] #1 ~ größe")
+		r.must("group add named null 007 1e3 no a,b [x] #1 ~ größe “q” O’Brien a;b")
+		r.must(applyLine(t, `{"name": "named", "protected": true, "shards": ["\u00a0a", "a b", "\udb40\udc01", "\ud842\udfb7\/"]}`))
+		r.must("group update named --require zone=1 --spread-by rack --max-shards-per-worker 9 --max-failing-shards 0")
 		r.must("group create empty --named")
 		r.must("group create counted --shards 4")
 		r.apply(&fsm.RegisterNode{Node: "counted/w", Group: "counted", LeaseMS: 2000, ClockClass: 1, Protocol: 1, Resizable: true})
@@ -71,12 +73,23 @@ func TestApplyRejectsAFileThatItCouldMisread(t *testing.T) {
 		r := newClusterRig(t)
 		for text, message := range map[string]string{
 			"":                                    "names no group",
-			"name: g\nshard: [a]\n":               "Line 2: the key shard is unknown",
-			"name: g\nshards: a\n":                "Line 2: the value `a` has the wrong type",
-			"name: g\nshards: [a, null]\n":        "item 2 of shards is empty or null",
-			"name: g\nshards: [a]\nshards: [b]\n": "already defined",
+			"name: g\nshard: [a]\n":               "group.yaml:2: the key shard is unknown",
+			"name: g\nshards: a\n":                "group.yaml:2: shards is not a list",
+			"name: g\nshards: [a, null]\n":        "group.yaml:2: shards has a value that is empty or null",
+			"name: g\nshards: [a]\nshards: [b]\n": "already set in line 2",
 			"name: g\ncount: 2\nshards: [a]\n":    "both count and shards",
 			"name: g\n---\nname: h\n":             "a file of its own",
+			"name: g\nshards:\n  - a\n   - b\n":   `:3: the value "a - b" continues on the next line`,
+			"name: g\nshards: [\n  a\n  b]\n":     `:3: the value "a b" continues on the next line`,
+			"name: g\nshards: [a b, c]\n":         `:2: "a b" looks like a part of a list`,
+			"name: g\nshards:\n- a,\n- b\n":       `:3: "a," looks like a part of a list`,
+			"name: g\nshards: [a, “b”]\n":         ":2: “b” has typographic quotes",
+			"name: g\nshards: [a, \u200bb]\n":     ":2: this line has the invisible character U+200B",
+			"name: g\ncount: 064\n":               `:2: count: "064" is not a decimal integer`,
+			"name: g\nmax_failing_shards: 0.1\n":  `"0.1" is not a decimal integer`,
+			"name: g\nauto_resize: {max: 1.024}":  `"1.024" is not a decimal integer`,
+			"name: g\nrequire: {zone:a}\n":        ":2: zone:a has a value that is empty",
+			"name: g\nprotected: maybe\n":         "neither true nor false",
 		} {
 			r.fails(applyLine(t, text), ExitUsage, message)
 		}

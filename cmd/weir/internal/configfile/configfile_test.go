@@ -9,6 +9,7 @@ import (
 	"unicode/utf16"
 
 	"github.com/stretchr/testify/require"
+	"go.yaml.in/yaml/v3"
 )
 
 const sample = "id: 007\nlog-level: no\npeer:\n  - a=h:1=h:2\n  - b=h:3=h:4\nraft: :7421 # café\nmetrics:\n"
@@ -68,12 +69,19 @@ func TestErrorsNameFileLineAndCause(t *testing.T) {
 		"# a\nid: a\ndata: b\nraft: [::1]:1\nx: y\n":   "f.yaml:3: invalid YAML in or after this line: did not find expected node content",
 		"id: a\ndata: \"b\nraft: c\n":                  "f.yaml:2: invalid YAML in or after this line: found unexpected end of stream",
 		"id: a\ndata: b\nallow-host: *x\ncluster: c\n": "f.yaml: invalid YAML: unknown anchor 'x'",
-		"id: a\ntls:\n  ca: b\n":                       "f.yaml:3: tls has nested settings; give a value or a list of values",
+		"id: a\ntls:\n  ca: b\n":                       "f.yaml:3: tls has nested settings",
 		"id: a\n---\ndata: b\n":                        "f.yaml:2: a second YAML document",
-		"id: a\n# caf\xe9\n":                           "UTF-8 octet sequence; save the file as UTF-8",
-		"i\x00d\x00":                                   "f.yaml: invalid YAML: control characters are not allowed; save the file as UTF-8",
-		"id: “a”\n":                                    "f.yaml:1: id: “a” has typographic quotes",
-		"id: !env ID\n":                                "f.yaml:1: id: YAML tags such as !env",
+		"id: a\n# caf\xe9\n":                           "f.yaml:2: this line is not UTF-8; save the file as UTF-8",
+		"i\x00d\x00":                                   "f.yaml:1: this line is not UTF-8; save the file as UTF-8",
+		"id: “a”\n":                                    "f.yaml:1: “a” has typographic quotes",
+		"id: !env ID\n":                                "f.yaml:1: YAML tags such as !env",
+		"allow-dir:\n  - /a\n   - /b\n":                `f.yaml:2: the value "/a - /b" continues on the next line`,
+		"allow-dir: >\n  /a\n  /b\n":                   "f.yaml:1: the value",
+		"allow-dir: ['/a,\n  /b']\n":                   "f.yaml:1: the value",
+		"data: 'a''\n  b'\n":                           "f.yaml:1: the value",
+		"id: a\ndata: /a\u200b\n":                      "f.yaml:2: this line has the invisible character U+200B",
+		"data: \"/a\u00a0b\"\n":                        "f.yaml:1: this line has the invisible character U+00A0",
+		"{\"id\": \"a\",\n\"id\": \"b\"}":              "f.yaml:2: id is already set in line 1",
 		strings.Repeat("#", maxSize+1):                 "f.yaml: larger than 1 MiB",
 	} {
 		_, err := read(t, text)
@@ -82,4 +90,31 @@ func TestErrorsNameFileLineAndCause(t *testing.T) {
 	missing := filepath.Join(t.TempDir(), "missing.yaml")
 	_, err := Read(missing)
 	require.EqualError(t, err, missing+": no such file or directory")
+}
+
+func TestJSONAndAnchorsGiveTheirValues(t *testing.T) {
+	for _, text := range []string{
+		`{"id": "\ud842\udfb7\/",` + "\n\t" + `"peer": [7, true], "data": null}`,
+		"id: '𠮷/'\u00a0\npeer: [&a 7, \"true\"]\n",
+	} {
+		entries, err := read(t, text)
+		require.NoError(t, err)
+		require.Equal(t, []Entry{{"id", []string{"𠮷/"}, 1}, {"peer", []string{"7", "true"}, 2}}, entries[:2])
+	}
+}
+
+func FuzzParse(f *testing.F) {
+	f.Add(sample)
+	f.Add("a: &b\n  'c''d'\ne: [*b, \"f\\\"\"]")
+	f.Add(`{"a": [1, {"b": null}]}`)
+	f.Add("\ufeff\ufeffa: b")
+	f.Fuzz(func(t *testing.T, text string) {
+		err := Parse("f", []byte(text), func(root *yaml.Node) error {
+			_, err := entriesOf(root)
+			return err
+		})
+		if err != nil {
+			require.Regexp(t, `^f:(\d+:)? `, err.Error())
+		}
+	})
 }

@@ -201,12 +201,26 @@ func newSetting(f *kong.Flag, origin string, values []string) (setting, error) {
 		if f.Enum != "" && !f.EnumMap()[strings.ToLower(value)] {
 			return s, invalidConfig("%s: %s: %q is not one of %s", origin, f.Name, value, strings.Join(f.EnumSlice(), ", "))
 		}
+		if err := checkNumber(target.Type(), value); err != nil {
+			return s, invalidConfig("%s: %s: %v", origin, f.Name, err)
+		}
 		if err := f.Parse(kong.ScanAsType(kong.FlagValueToken, value), target); err != nil {
 			return s, invalidConfig("%s: %s", origin, strings.TrimPrefix(err.Error(), "--"))
 		}
 		s.value = target.Interface()
 	}
 	return s, nil
+}
+
+// checkNumber applies to the built-in integer types, for which kong would read 010 as 8. The others, such as durations, parse themselves.
+func checkNumber(t reflect.Type, value string) error {
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	if zero := reflect.Zero(t); t.PkgPath() == "" && (zero.CanInt() || zero.CanUint()) {
+		return configfile.CheckInteger(value)
+	}
+	return nil
 }
 
 // noteOrigins tells where the settings that an error mentions come from, because errors speak of flags.

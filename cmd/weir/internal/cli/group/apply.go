@@ -51,7 +51,7 @@ func (c *groupApply) Run(x *call.Call) error {
 	if err != nil {
 		return err
 	}
-	want, err := parseDefinition(raw)
+	want, err := parseDefinition(c.File, raw)
 	if err != nil {
 		return err
 	}

@@ -1,19 +1,19 @@
 package group
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
+	"strings"
 
 	"go.yaml.in/yaml/v3"
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
+	"github.com/weir-project/weir/cmd/weir/internal/configfile"
 	"github.com/weir-project/weir/fsm"
 )
 
@@ -27,8 +27,8 @@ type definition struct {
 	MaxShardsPerWorker uint32            `json:"max_shards_per_worker,omitempty" yaml:"max_shards_per_worker,omitempty"`
 	MaxFailingShards   *uint32           `json:"max_failing_shards,omitempty"    yaml:"max_failing_shards,omitempty"`
 	Protected          bool              `json:"protected,omitempty"             yaml:"protected,omitempty"`
-	// Shards is nil if the file leaves them to a program. Its elements are pointers because the decoder would skip a null.
-	Shards *[]*string `json:"shards,omitempty" yaml:"shards,omitempty"`
+	// Shards is nil if the file leaves them to a program.
+	Shards *[]shardName `json:"shards,omitempty" yaml:"shards,omitempty"`
 }
 
 type autoResize struct {
@@ -36,38 +36,6 @@ type autoResize struct {
 	Max       uint32 `json:"max"        yaml:"max"`
 	SplitLoad uint32 `json:"split_load" yaml:"split_load"`
 	MergeLoad uint32 `json:"merge_load" yaml:"merge_load"`
-}
-
-const definitionKeys = "name, count, auto_resize, require, spread_by, max_shards_per_worker, max_failing_shards, protected and shards"
-
-// parseDefinition reads YAML, and thereby JSON. The decoder handles byte order marks, UTF-16 and CRLF.
-func parseDefinition(raw []byte) (*definition, error) {
-	var d definition
-	decoder := yaml.NewDecoder(bytes.NewReader(raw))
-	decoder.KnownFields(true)
-	if err := decoder.Decode(&d); err != nil && !errors.Is(err, io.EOF) {
-		return nil, call.Usage("the file is no definition of a group").Because("%s", describeYAMLError(err)).Next("use the keys %s", definitionKeys)
-	}
-	for {
-		var further any
-		err := decoder.Decode(&further)
-		if errors.Is(err, io.EOF) {
-			return &d, d.check()
-		}
-		if err != nil || further != nil {
-			return nil, call.Usage("the file continues after the definition of group %s", d.Name).Next("give each group a file of its own")
-		}
-	}
-}
-
-// describeYAMLError leaves out the names of Go's types.
-func describeYAMLError(err error) string {
-	text := err.Error()
-	if e, ok := errors.AsType[*yaml.TypeError](err); ok {
-		text = e.Errors[0]
-	}
-	text = regexp.MustCompile(`field (.*) not found in type .*`).ReplaceAllString(text, "the key $1 is unknown")
-	return regexp.MustCompile(`cannot unmarshal !!\w+(.*) into .*`).ReplaceAllString(text, "the value$1 has the wrong type")
 }
 
 func (d *definition) check() error {
@@ -80,18 +48,9 @@ func (d *definition) check() error {
 		return call.Usage("the file has both count and shards").Next("keep one: a group has either a count or named shards")
 	case d.Count == 0 && d.AutoResize != nil:
 		return call.Usage("the file has auto_resize without count").Next("add the count with which the group begins")
-	case d.Shards == nil:
+	default:
 		return nil
 	}
-	for i, name := range *d.Shards {
-		if name == nil {
-			return call.Usage("item %d of shards is empty or null", i+1).Next("remove it, or put the name in quotes")
-		}
-		if err := fsm.CheckShardName(*name); err != nil {
-			return call.Usage("item %d of shards: %v", i+1, err)
-		}
-	}
-	return nil
 }
 
 // shardNames returns the distinct names, sorted.
@@ -100,7 +59,7 @@ func (d *definition) shardNames() (names []string) {
 		return nil
 	}
 	for _, name := range *d.Shards {
-		names = append(names, *name)
+		names = append(names, string(name))
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
@@ -130,17 +89,25 @@ func export(ctx context.Context, x *call.Call, api *client.Client, g *weirv1.Gro
 			names = append(names, shard.GetName())
 		}
 		slices.Sort(names)
-		d.Shards = &[]*string{}
+		d.Shards = &[]shardName{}
 		for _, name := range slices.Compact(names) {
-			*d.Shards = append(*d.Shards, &name)
+			*d.Shards = append(*d.Shards, shardName(name))
 		}
 	}
+	var text strings.Builder
+	var err error
+	escape := configfile.EscapeYAML
 	if x.AsJSON() {
-		return x.JSON(d)
+		escape, err = configfile.EscapeJSON, call.PrintJSON(&text, d, "  ")
+	} else {
+		encoder := yaml.NewEncoder(&text)
+		encoder.SetIndent(2)
+		err = errors.Join(encoder.Encode(d), encoder.Close())
 	}
-	encoder := yaml.NewEncoder(x.Env.Stdout)
-	encoder.SetIndent(2)
-	if err := errors.Join(encoder.Encode(d), encoder.Close()); err != nil {
+	if err == nil {
+		_, err = io.WriteString(x.Env.Stdout, escape(text.String()))
+	}
+	if err != nil {
 		return fmt.Errorf("print the definition: %w", err)
 	}
 	return nil
