@@ -43,6 +43,11 @@ func TestBelowTheMinimumLevelAServerOnlyHelpsToRaiseIt(t *testing.T) {
 		_, err := weirv1.NewNodesClient(conn).StartDrain(t.Context(), &weirv1.StartDrainRequest{Header: header("drain"), Name: "n1"})
 		requireStatusReason(t, "FEATURE_LEVEL_TOO_LOW", err)
 		require.ErrorContains(t, err, "run an earlier release: s3")
+		// Below level 8, a changefeed that names its tables would take every later table too.
+		_, err = weirv1.NewChangefeedsClient(conn).CreateChangefeed(t.Context(), &weirv1.CreateChangefeedRequest{
+			Header: header("create"), Name: "named", Source: "wal2json:/log", Sink: "sqlite:/db", Tables: []*weirv1.TableSpec{{Name: "t"}},
+		})
+		requireStatusReason(t, "FEATURE_LEVEL_TOO_LOW", err)
 		_, err = cl.Nodes(within(t, time.Second), &weirv1.ReadOptions{Consistency: weirv1.Consistency_CONSISTENCY_STALE})
 		require.Equal(t, "FEATURE_LEVEL_TOO_LOW", client.Reason(err))
 		watch, err := weirv1.NewChangesClient(conn).Watch(t.Context(), &weirv1.WatchRequest{})

@@ -193,7 +193,7 @@ func TestWal2jsonChangefeedIsMigrated(t *testing.T) {
 	r.expect("table copy shop --table a", ExitUsage, "NEEDS_PGOUTPUT.*weir changefeed migrate")
 	r.expect("changefeed migrate shop", ExitRejected, "CHANGEFEED_NOT_PAUSED.*weir changefeed pause shop")
 	r.must("changefeed pause shop")
-	r.must("changefeed update shop --source " + r.source)
+	r.must("changefeed update shop --source " + r.source + "&plugin=")
 	r.must("changefeed migrate shop --dry-run")
 	r.requirePublished("")
 	r.must("changefeed migrate shop")

@@ -118,6 +118,7 @@ func TestInvalidSettingsNameTheirOrigin(t *testing.T) {
 		"config: other.yaml":      `yaml:5: unknown setting "config"`,
 		"stop-on-stdin-eof: true": `yaml:5: unknown setting`,
 		"log-level: loud":         `yaml:5: log-level: "loud" is not one of trace, debug`,
+		"timing-multiplier: 010":  `yaml:5: timing-multiplier: "010" is not a decimal integer`,
 		"stop-timeout: 10":        `(?s)yaml:5: stop-timeout: .*missing unit`,
 		"trailing-logs: 10,000":   `(?s)yaml:5: trailing-logs: .*"10,000"`,
 		"disk-reserve: lots":      `yaml:5: disk-reserve: "lots" is not a size`,
