@@ -276,7 +276,7 @@ func TestAListCannotBeSpreadOverSeveralOccurrencesOfItsMessage(t *testing.T) {
 	require.Error(t, err)
 }
 
-func TestTextFromNodesIsFilteredBeforeItIsStored(t *testing.T) {
+func TestAReportIsBoundedAndLosesItsTextBeforeItIsStored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		received := make(chan fsm.PlacementReport, 1)
 		c := apitest.New(t, 1)
@@ -290,7 +290,7 @@ func TestTextFromNodesIsFilteredBeforeItIsStored(t *testing.T) {
 			}},
 		}}}))
 		report := <-received
-		require.Equal(t, "postgres://app:[redacted]@db/app: refused", report.Detail)
+		require.Equal(t, "[see the log of agent n, failure 0.0]", report.Detail)
 		require.Len(t, report.Reason, 128)
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/weir-project/weir/api/internal/watch"
+	"github.com/weir-project/weir/api/internal/workertext"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/internal/rpc/apierror"
 )
@@ -31,7 +32,13 @@ func (s *Server) Watch(req *weirv1.WatchRequest, stream grpc.ServerStreamingServ
 	}
 	err := cmp.Or(s.requireLog(), s.checkMinLevel())
 	if err == nil {
-		err = s.watches.Serve(stream.Context(), req, stream.Send)
+		send := stream.Send
+		if !seesKeys(stream.Context()) {
+			send = func(m *weirv1.WatchResponse) error {
+				return stream.Send(workertext.WithoutKeys(m).(*weirv1.WatchResponse))
+			}
+		}
+		err = s.watches.Serve(stream.Context(), req, send)
 	}
 	return s.toStatus(err, false).Err()
 }

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"slices"
 
 	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
@@ -34,8 +35,8 @@ func (s *Server) verdictFor(ctx context.Context, view *fsm.View, req mutation) (
 		return first, nil
 	}
 	// A reader may make dry runs. But resolving a request makes an agent open a URI with its own credentials, so that takes the
-	// same role as PlanTables.
-	if caller, ok := ctx.Value(callerKey{}).(identity.Identity); ok && commands.Unresolved(req) {
+	// same role as PlanTables. So does a request with keys, whose verdicts would let a reader search for the bounds of a span.
+	if caller, ok := ctx.Value(callerKey{}).(identity.Identity); ok && (commands.Unresolved(req) || comparesKeys(req)) {
 		if err := s.checkRole(caller, weirv1.Sources_PlanTables_FullMethodName); err != nil {
 			return fsm.Verdict{}, err
 		}
@@ -66,4 +67,16 @@ func dryRequest(req *weirv1.DryRunRequest) mutation {
 		return nil
 	}
 	return requested
+}
+
+func comparesKeys(req mutation) bool {
+	hasKeys := func(spec *weirv1.OperatorSpec) bool { return len(spec.GetSpans())+len(spec.GetSplitKeys()) > 0 }
+	switch r := req.(type) {
+	case interface{ GetOperator() *weirv1.OperatorSpec }:
+		return hasKeys(r.GetOperator())
+	case interface{ GetOperators() []*weirv1.OperatorSpec }:
+		return slices.ContainsFunc(r.GetOperators(), hasKeys)
+	default:
+		return false
+	}
 }

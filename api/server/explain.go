@@ -22,7 +22,7 @@ func (s *Server) ExplainDispatcher(
 	id := fsm.DispatcherID(req.GetDispatcher())
 	row, _ := view.Dispatcher(id)
 	table, _ := view.Table(row.Table)
-	e, ok := view.ExplainDispatcherIn(render.Notation(view, table.Changefeed), id)
+	e, ok := view.ExplainDispatcherIn(notation(ctx, view, table.Changefeed), id)
 	if !ok {
 		return nil, apierror.UnknownDispatcher(view, req.GetDispatcher())
 	}
@@ -56,7 +56,7 @@ func (s *Server) ExplainBarrier(
 	if err != nil {
 		return nil, err
 	}
-	e, ok := view.ExplainBarrierIn(render.Notation(view, key.Changefeed), key)
+	e, ok := view.ExplainBarrierIn(notation(ctx, view, key.Changefeed), key)
 	if !ok {
 		return nil, unknownBarrier(view, req.GetChangefeed(), key)
 	}

@@ -34,7 +34,7 @@ func (s *Server) ListEvents(ctx context.Context, req *weirv1.ListEventsRequest) 
 	seesText := seesTextOf(ctx)
 	for _, e := range resp.GetEvents() {
 		if !seesText(e.GetGroup()) {
-			history.RemoveWorkerText(e)
+			history.RemoveNodeText(e)
 		}
 	}
 	resp.Header = header
@@ -144,8 +144,8 @@ func changefeedSample(name string, health *weirv1.ChangefeedHealth) history.Samp
 	return sample
 }
 
-func (h historySource) Expand(cause string) string {
-	return h.server.texts.Expand(cause, func(string) bool { return true })
+func (h historySource) Expand(e *weirv1.HistoryEvent) *weirv1.HistoryEvent {
+	return h.server.texts.Show(e, func(string) bool { return true }).(*weirv1.HistoryEvent)
 }
 
 func (h historySource) Peers() map[fsm.ServerID]weirv1.HistoryClient {

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/weir-project/weir/api/internal/reach"
+	"github.com/weir-project/weir/api/internal/workertext"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fence/clock"
@@ -183,9 +184,7 @@ func (s *Server) Session(
 	if via := metadata.ValueFromIncomingContext(ctx, outcome.MetaDetour); len(via) > 0 && s.inConfiguration(fsm.ServerID(via[0])) {
 		handle.detour.Store(&detour{node: hello.Node, via: via[0], sinceMS: s.config.Wall()})
 	}
-	if s.isWorker(&hello) {
-		leader.worker = hello.Node
-	}
+	leader.sender = workertext.Sender{Node: hello.Node, IsWorker: s.isWorker(&hello)}
 	s.coordinator.Tasks().Declare(&hello)
 	if err := stream.SendHeader(metadata.Pairs(outcome.MetaSession, outcome.MetaSessionAccepted)); err != nil {
 		return err
@@ -303,8 +302,8 @@ func isOutdatedAgent(hello *session.Hello) bool {
 type leaderStream struct {
 	stream grpc.BidiStreamingServer[weirv1.SessionRequest, weirv1.SessionResponse]
 	server *Server
-	// worker is empty for an agent, and until the session is accepted.
-	worker fsm.NodeName
+	// sender is zero until the session is accepted.
+	sender workertext.Sender
 }
 
 type received struct {
@@ -338,8 +337,6 @@ func (l *leaderStream) Recv() (session.FromNode, error) {
 	if err != nil {
 		return session.FromNode{}, &apierror.Error{Kind: apierror.BadRequest, Field: "message", Text: err.Error()}
 	}
-	if l.worker != "" {
-		l.server.texts.TakeFromSession(l.worker, message)
-	}
+	l.server.texts.TakeFromSession(l.sender, message)
 	return message, nil
 }

@@ -31,8 +31,8 @@ const (
 type Source interface {
 	// Observe is called only on the leader. It fails only if ctx ends.
 	Observe(ctx context.Context, view *fsm.View) ([]*weirv1.Concern, []Sample, error)
-	// Expand replaces the references to workers' text, so that an event keeps the text beyond the leader's memory.
-	Expand(cause string) string
+	// Expand replaces the references to the text of nodes, so that an event keeps the text beyond the leader's memory.
+	Expand(e *weirv1.HistoryEvent) *weirv1.HistoryEvent
 	// Peers returns the other members.
 	Peers() map[fsm.ServerID]weirv1.HistoryClient
 	// DiskLow reports whether the remaining disk space must be left to the Raft log.
@@ -207,8 +207,12 @@ func (r *Recorder) submit(to laneID, events ...*event) {
 
 // add queues an event. r.mu must be held.
 func (r *Recorder) add(to laneID, e *event) {
-	if mayQuoteWorker(e) {
-		e.Cause = r.source.Expand(e.GetCause())
+	if mayQuoteNode(e) {
+		expanded := r.source.Expand(e)
+		e.Cause = expanded.GetCause()
+		if e.GetGroup() == "" { // an agent's message has a next step
+			e.NextStep = expanded.GetNextStep()
+		}
 	}
 	r.lanes[to].add(e)
 }

@@ -45,12 +45,12 @@ func newRig(t testing.TB) *rig {
 	return r
 }
 
-func (r *rig) Local() (*fsm.View, time.Duration, bool)      { return r.state.View(), 0, true }
-func (r *rig) Contact() (bool, time.Duration)               { return true, 0 }
-func (*rig) Expand(cause string) string                     { return cause }
-func (r *rig) AppliedIndex() uint64                         { return r.state.Meta().Index }
-func (r *rig) Peers() map[fsm.ServerID]weirv1.HistoryClient { return r.peers }
-func (r *rig) DiskLow() bool                                { return r.diskLow }
+func (r *rig) Local() (*fsm.View, time.Duration, bool)          { return r.state.View(), 0, true }
+func (r *rig) Contact() (bool, time.Duration)                   { return true, 0 }
+func (*rig) Expand(e *weirv1.HistoryEvent) *weirv1.HistoryEvent { return e }
+func (r *rig) AppliedIndex() uint64                             { return r.state.Meta().Index }
+func (r *rig) Peers() map[fsm.ServerID]weirv1.HistoryClient     { return r.peers }
+func (r *rig) DiskLow() bool                                    { return r.diskLow }
 
 func (r *rig) Observe(context.Context, *fsm.View) ([]*weirv1.Concern, []Sample, error) {
 	return r.current, nil, nil

@@ -29,22 +29,25 @@ func cleanEvent(e *event) {
 	}
 }
 
-// mayQuoteWorker reports whether an event is about a problem of a group. The event of a shard that no longer exists names only its worker.
-func mayQuoteWorker(e *event) bool {
-	return e.GetReason() != "" && (e.GetGroup() != "" || fsm.NodeName(e.GetNode()).IsWorker())
+// mayQuoteNode reports whether an event is about a problem of a group or a changefeed. The failure of a dispatcher that no longer exists
+// names only its node.
+func mayQuoteNode(e *event) bool {
+	return e.GetReason() != "" && (isOfGroup(e) || e.GetChangefeed() != "" || e.GetKind() == kindFailure)
 }
 
-// RemoveWorkerText prepares an event for a caller who may not see the text of its group's workers. Nothing marks that text in the
-// events of earlier releases, so the whole cause goes, and the next step that they have parsed from a failure.
-func RemoveWorkerText(e *event) {
-	if !mayQuoteWorker(e) {
+func isOfGroup(e *event) bool { return e.GetGroup() != "" || fsm.NodeName(e.GetNode()).IsWorker() }
+
+// RemoveNodeText prepares an event for a caller who may not see the text of its workers or agents. Nothing marks that text in a stored
+// event, so the whole cause goes, and a next step that may be the node's.
+func RemoveNodeText(e *event) {
+	if !mayQuoteNode(e) {
 		return
 	}
 	e.Cause = ""
-	if e.GetKind() == kindFailure {
+	if e.GetKind() == kindFailure || !isOfGroup(e) {
 		e.NextStep = ""
 	}
-	if !errorcodes.Known(e.GetReason()) {
+	if isOfGroup(e) && !errorcodes.Known(e.GetReason()) {
 		e.Reason = fsm.EndedByHandler
 	}
 }

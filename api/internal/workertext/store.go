@@ -1,7 +1,7 @@
-// Package workertext keeps the text that a group's workers send out of the replicated state, and shows it only to those who may
-// administer the group.
+// Package workertext keeps the text that workers and agents send out of the replicated state. It shows a worker's text only to those who
+// may administer the group, and an agent's text and the keys of rows (keys.go) only to the cluster's operators.
 //
-// A worker's error can quote a secret or a customer's data, and it is copied from its report into placement records, operators,
+// A node's error can quote a secret or a customer's row, and it is copied from its report into placement records, operators,
 // verdicts, concerns and explanations. Guarding each of those would miss the next one. The text is therefore taken out where it enters
 // the leader (intake.go). It stays in a [Store], and the rest of the server handles only a reference such as
 //
@@ -18,21 +18,52 @@ import (
 	"sync"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/advice"
 )
 
 const (
 	// MaxBytes bounds a store.
 	MaxBytes = 16 << 20
 	// overhead is the memory of an entry besides its strings.
-	overhead = 160
+	overhead = 224
 )
 
-// referencePattern matches a reference, and its group is the worker.
-var referencePattern = regexp.MustCompile(regexp.QuoteMeta(fsm.ReferencePrefix) + `([^\],]+), [^\],]+\]`)
+// referencePrefix is followed by the sender. For a worker, that gives [fsm.ReferencePrefix].
+const referencePrefix = "[see the log of "
 
-// reference names the text that a worker has sent about a subject. It says nothing about that text, and a retransmission gets the same one.
-func reference(worker fsm.NodeName, subject string) string {
-	return fsm.ReferencePrefix + strings.Map(maskDelimiter, string(worker)) + ", " + strings.Map(maskDelimiter, subject) + "]"
+// referencePattern matches a reference. Its groups are the kind and the name of the sender.
+var referencePattern = regexp.MustCompile(regexp.QuoteMeta(referencePrefix) + `(worker|agent) ([^\],]+), [^\],]+\]`)
+
+// Sender is a node that sends text. Its name does not tell its kind, because an agent could register under any name before a cluster used TLS.
+type Sender struct {
+	Node     fsm.NodeName
+	IsWorker bool
+}
+
+func (s Sender) String() string {
+	if s.IsWorker {
+		return "worker " + string(s.Node)
+	}
+	return "agent " + string(s.Node)
+}
+
+// group is empty for an agent.
+func (s Sender) group() string {
+	if !s.IsWorker {
+		return ""
+	}
+	group, _, _ := strings.Cut(string(s.Node), "/")
+	return group
+}
+
+// reference names the text that a node has sent about a subject. It says nothing about that text, and a retransmission gets the same one.
+func reference(from Sender, subject string) string {
+	return referencePrefix + strings.Map(maskDelimiter, from.String()) + ", " + strings.Map(maskDelimiter, subject) + "]"
+}
+
+func senderOf(reference string) Sender {
+	match := referencePattern.FindStringSubmatch(reference)
+	return Sender{Node: fsm.NodeName(match[2]), IsWorker: match[1] == "worker"}
 }
 
 func maskDelimiter(r rune) rune {
@@ -40,11 +71,6 @@ func maskDelimiter(r rune) rune {
 		return '_'
 	}
 	return r
-}
-
-func groupOf(worker string) string {
-	group, _, _ := strings.Cut(worker, "/")
-	return group
 }
 
 // Store holds recent texts by their references. The zero value is ready for use, and it is safe for concurrent use.
@@ -71,19 +97,26 @@ type queue struct {
 
 type entry struct {
 	reference, text string
-	queue           *queue
+	// parts are those of text, if the node has sent them.
+	parts advice.Message
+	queue *queue
 }
 
-func (e *entry) bytes() int { return len(e.reference) + len(e.text) + overhead }
+func (e *entry) bytes() int { return len(e.reference) + len(e.text) + len(e.parts.Line()) + overhead }
 
 // keep stores a text in place of any earlier one about the subject, and returns its reference. The empty text needs none.
-func (s *Store) keep(worker fsm.NodeName, subject, text string, fatal bool) string {
+func (s *Store) keep(from Sender, subject, text string, fatal bool) string {
+	return s.keepWithParts(from, subject, text, advice.Message{}, fatal)
+}
+
+func (s *Store) keepWithParts(from Sender, subject, text string, parts advice.Message, fatal bool) string {
 	if text == "" {
 		return ""
 	}
 	// The text may be the beginning of a longer string, which would stay in memory uncounted.
-	e := &entry{reference: reference(worker, subject), text: strings.Clone(strings.ToValidUTF8(text, ""))}
-	key := queueKey{groupOf(string(worker)), fatal}
+	own := func(text string) string { return strings.Clone(strings.ToValidUTF8(text, "")) }
+	e := &entry{reference: reference(from, subject), text: own(text), parts: parts.Map(own)}
+	key := queueKey{from.group(), fatal}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.entries == nil {
@@ -129,13 +162,14 @@ func (s *Store) remove(element *list.Element) {
 	}
 }
 
-func (s *Store) text(reference string) (text string, found bool) {
+// find returns nil if the store lacks the text. An entry's text never changes.
+func (s *Store) find(reference string) *entry {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	element := s.entries[reference]
 	if element == nil {
-		return "", false
+		return nil
 	}
 	e, _ := element.Value.(*entry)
-	return e.text, true
+	return e
 }

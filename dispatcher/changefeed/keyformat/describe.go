@@ -131,3 +131,6 @@ func describeMagnitude(payload string, negative bool, flip byte) (text, rest str
 	}
 	return d.String(), payload[4+end+1:], nil
 }
+
+// Withheld takes the place of a key, and of its text, for a caller who may not see the keys of rows.
+const Withheld = "withheld"

@@ -20,13 +20,18 @@ func fields(v reflect.Value, maxItems int) []string {
 	for i := range v.NumField() {
 		switch f := v.Type().Field(i); {
 		case !f.IsExported() || v.Field(i).IsZero():
-		case v.Type() == reflect.TypeFor[fsm.BarrierReport]() && f.Name == "Values": // an application's data, and any reader can list the log
-			out = append(out, "values=withheld")
+		case isData(v.Type(), f.Name):
+			out = append(out, snake(f.Name)+"=withheld")
 		default:
 			out = append(out, snake(f.Name)+"="+format(v.Field(i), maxItems))
 		}
 	}
 	return out
+}
+
+// isData reports whether a field has an application's values or the keys of its rows. Any reader can list the log.
+func isData(of reflect.Type, field string) bool {
+	return field == "SplitKeys" || field == "Spans" || (of == reflect.TypeFor[fsm.BarrierReport]() && field == "Values")
 }
 
 // format formats a value with its String method, if any. It quotes ambiguous strings and prints bytes in hexadecimal.

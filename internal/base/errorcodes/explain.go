@@ -23,6 +23,19 @@ func Explain(reason string, m advice.Message) advice.Message {
 	}
 }
 
+// CauseAndStep returns a message as a concern has it, whose summary is its own, and which shows the statement below the step. The step is
+// empty if the message has none.
+func CauseAndStep(m advice.Message) (cause, step string) {
+	if m.Statement != "" {
+		m.NextStep = strings.TrimSuffix(cmp.Or(m.NextStep, "repair it"), ".") + " with the statement below"
+	}
+	cause = sentence(m.Summary)
+	if m.Cause != "" {
+		cause = advice.Sentence(cause) + " " + sentence(m.Cause)
+	}
+	return cause, sentence(m.NextStep)
+}
+
 func sentence(clause string) string {
 	text := advice.Sentence(clause)
 	if word, _, _ := strings.Cut(clause, " "); word == "see:" || word == "run:" || word == "retry," {

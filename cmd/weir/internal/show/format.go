@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/dispatcher/changefeed/keyformat"
 	"github.com/weir-project/weir/dispatcher/keycode"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/position"
@@ -39,12 +40,19 @@ func FromPosition(p fsm.Position) *weirv1.Position { return position.Encode(p) }
 func Keys(s *weirv1.Span) string {
 	start, end := "-inf", "+inf"
 	if len(s.GetStart()) > 0 {
-		start = keycode.Describe(string(s.GetStart()))
+		start = describeBound(s.GetStart(), s.GetStartText())
 	}
 	if len(s.GetEnd()) > 0 {
-		end = keycode.Describe(string(s.GetEnd()))
+		end = describeBound(s.GetEnd(), s.GetEndText())
 	}
 	return "[" + start + ", " + end + ")"
+}
+
+func describeBound(key []byte, text string) string {
+	if text == keyformat.Withheld {
+		return text
+	}
+	return keycode.Describe(string(key))
 }
 
 // Message is a verdict's message with its key range decoded. The state machine does not know the key encoding, and stores
