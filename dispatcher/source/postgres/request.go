@@ -146,7 +146,7 @@ func Migrate(ctx context.Context, uri, slot string, tables []dispatcher.TableNam
 		case plugin == "":
 			return loc.slotLost(slot, "no longer exists")
 		case loc.plugin == wal2json:
-			return invalid(uri, "it has plugin=wal2json; remove that with weir changefeed update")
+			return invalid(uri, "it has plugin=wal2json; remove that by passing the URI with an empty plugin= to weir changefeed update")
 		}
 		if err := loc.setUpPublication(ctx, conn, slot, tables); err != nil {
 			return err

@@ -3,6 +3,7 @@ package commandtext
 
 import (
 	"fmt"
+	"math"
 	"reflect"
 	"strconv"
 	"strings"
@@ -11,47 +12,63 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Fields returns a command's non-zero fields as NAME=VALUE. It shows at most maxItems elements of each list.
-func Fields(c fsm.Command, maxItems int) []string { return fields(reflect.ValueOf(c).Elem(), maxItems) }
+// Fields returns a command's non-zero fields as NAME=VALUE, for any reader. It shows at most maxItems elements of each list, and no keys of rows.
+func Fields(c fsm.Command, maxItems int) []string {
+	return fields(reflect.ValueOf(c).Elem(), extent{maxItems: maxItems})
+}
+
+// AllFields is Fields for somebody who has the data directory, with whole lists and with keys.
+func AllFields(c fsm.Command) []string {
+	return fields(reflect.ValueOf(c).Elem(), extent{maxItems: math.MaxInt, keys: true})
+}
+
+// extent says how much of a command is shown.
+type extent struct {
+	maxItems int
+	keys     bool
+}
 
 // fields formats a struct's exported, non-zero fields.
-func fields(v reflect.Value, maxItems int) []string {
+func fields(v reflect.Value, x extent) []string {
 	out := []string{}
 	for i := range v.NumField() {
 		switch f := v.Type().Field(i); {
 		case !f.IsExported() || v.Field(i).IsZero():
-		case isData(v.Type(), f.Name):
+		case x.withholds(v.Type(), f.Name):
 			out = append(out, snake(f.Name)+"=withheld")
 		default:
-			out = append(out, snake(f.Name)+"="+format(v.Field(i), maxItems))
+			out = append(out, snake(f.Name)+"="+format(v.Field(i), x))
 		}
 	}
 	return out
 }
 
-// isData reports whether a field has an application's values or the keys of its rows. Any reader can list the log.
-func isData(of reflect.Type, field string) bool {
-	return field == "SplitKeys" || field == "Spans" || (of == reflect.TypeFor[fsm.BarrierReport]() && field == "Values")
+// withholds reports whether a field has an application's values, or keys of its rows that are not to be shown.
+func (x extent) withholds(of reflect.Type, field string) bool {
+	if field == "SplitKeys" || field == "Spans" {
+		return !x.keys
+	}
+	return of == reflect.TypeFor[fsm.BarrierReport]() && field == "Values"
 }
 
 // format formats a value with its String method, if any. It quotes ambiguous strings and prints bytes in hexadecimal.
-func format(v reflect.Value, maxItems int) string {
+func format(v reflect.Value, x extent) string {
 	if s, ok := reflect.TypeAssert[fmt.Stringer](v); ok {
 		return s.String()
 	}
 	switch v.Kind() { //nolint:exhaustive // the rest prints as Go does
 	case reflect.Struct:
-		return "{" + strings.Join(fields(v, maxItems), " ") + "}"
+		return "{" + strings.Join(fields(v, x), " ") + "}"
 	case reflect.Slice:
 		if v.Type().Elem().Kind() == reflect.Uint8 {
 			return fmt.Sprintf("%x", v.Bytes())
 		}
 		var parts []string
-		for i := range min(v.Len(), maxItems) {
-			parts = append(parts, format(v.Index(i), maxItems))
+		for i := range min(v.Len(), x.maxItems) {
+			parts = append(parts, format(v.Index(i), x))
 		}
-		if v.Len() > maxItems {
-			parts = append(parts, fmt.Sprintf("and %d more", v.Len()-maxItems))
+		if v.Len() > x.maxItems {
+			parts = append(parts, fmt.Sprintf("and %d more", v.Len()-x.maxItems))
 		}
 		return "[" + strings.Join(parts, " ") + "]"
 	case reflect.String:

@@ -1,7 +1,6 @@
 package show
 
 import (
-	"math"
 
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/commandtext"
@@ -32,7 +31,7 @@ func RecordRow(index, term uint64, kind string, e fsm.Entry) Record {
 	row := Record{Index: index, Term: term, Kind: kind, Commands: []Command{}}
 	for _, p := range e.Proposals {
 		c := Command{
-			Kind: p.Command.Kind().String(), Fields: commandtext.Fields(p.Command, math.MaxInt), By: p.By,
+			Kind: p.Command.Kind().String(), Fields: commandtext.AllFields(p.Command), By: p.By,
 			RequestID: string(p.Request), RequestTimeMS: p.RequestTimeMS, WallMS: p.WallMS,
 		}
 		if p.Term != term {
