@@ -187,6 +187,9 @@ func (bp *barrierPassage) ddl(p permission) DDL {
 	default:
 		ddl.Change = event.Change.Without(p.spared)
 	}
+	if bp.copy.plain {
+		ddl.Change = ddl.Change.Plain()
+	}
 	return ddl
 }
 

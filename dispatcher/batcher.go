@@ -52,6 +52,11 @@ func (b *batcher) addTaken() error {
 		if err := b.checkReplayable(&r.tx); err != nil {
 			return err
 		}
+		if r.tx.Event != nil && b.lastBarrier.Less(r.tx.Position) {
+			if err := b.copy.checkBarrier(r.tx.Event); err != nil {
+				return err
+			}
+		}
 		f.taken[0], f.taken = readResult{}, f.taken[1:]
 		b.addTransaction(r.tx)
 	}

@@ -55,7 +55,7 @@ func (m *claimer) resumeAt(soft context.Context, resumed Resumed) *exitStatus {
 	if resumed.Lost {
 		return m.replayFrom(soft, resume)
 	}
-	if len(m.batch.pending) > 0 && m.batch.last().Copied && m.copy.tracker != nil {
+	if len(m.batch.pending) > 0 && m.batch.last().Copied && m.copy.resumes() {
 		// The pages of a copy all have the same position, so only the sink's gaps show whether it has this one.
 		return m.source.reopen(soft)
 	}

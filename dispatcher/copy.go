@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/node/noderuntime"
 )
 
@@ -16,11 +17,19 @@ type spanCopy struct {
 	*assignment
 	sink *sinkConn
 
-	tracker CopyTracker // the writer, if copies are tracked
+	tracker CopyTracker // the writer, if it stores the gaps
+	plain   bool        // the source needs gaps, and the sink stores none; see plaincopy.go
+	resumer CopyResumer // the writer of a plain sink, if it is one
 	gaps    []Gap       // the span's gaps as of the time when the source was opened
 	copied  int         // rows read by the copy
 	staging stagedCopy
 }
+
+// isPaged reports whether the source is given the span's gaps.
+func (c *spanCopy) isPaged() bool { return c.tracker != nil || c.plain }
+
+// resumes reports whether the sink knows how far a copy has come.
+func (c *spanCopy) resumes() bool { return c.tracker != nil || c.resumer != nil }
 
 // start records and logs the start of the span's initial copy, unless it is in progress.
 func (c *spanCopy) start() {
@@ -45,7 +54,7 @@ func (c *spanCopy) finish() {
 func (c *spanCopy) logInterrupted(end *exitStatus) {
 	if took, copying := c.activity.copyTime(c.node.elapsed()); copying {
 		next := "restarts from the first row"
-		if c.tracker != nil {
+		if c.resumes() {
 			next = "resumes after the last row written"
 		}
 		c.logCopy("copy interrupted; it moves with the dispatcher and "+next,
@@ -58,12 +67,17 @@ func (c *spanCopy) logCopy(message string, fields ...any) {
 	c.log.With("changefeed", hclog.Quote(work.Changefeed), "table", hclog.Quote(c.table().table.String())).Info(message, fields...)
 }
 
-func (c *spanCopy) readGaps(ctx context.Context) ([]Gap, *exitStatus) {
-	if c.tracker == nil || c.work.Trigger {
+// readGaps returns the span's gaps. written is the sink's resume position.
+func (c *spanCopy) readGaps(ctx context.Context, written fsm.Position) ([]Gap, *exitStatus) {
+	if !c.isPaged() || c.work.Trigger {
 		return nil, nil
 	}
+	read := func(ctx context.Context) ([]Gap, error) { return c.deriveGaps(ctx, written) }
+	if c.tracker != nil {
+		read = c.tracker.Gaps
+	}
 	for {
-		gaps, err := c.tracker.Gaps(ctx)
+		gaps, err := read(ctx)
 		if err == nil {
 			return c.noteStaging(gaps), nil
 		}
@@ -78,7 +92,7 @@ func (c *spanCopy) readGaps(ctx context.Context) ([]Gap, *exitStatus) {
 
 // reportGaps publishes the gaps with which the source was opened.
 func (c *spanCopy) reportGaps() {
-	if c.tracker == nil {
+	if !c.isPaged() {
 		return
 	}
 	skip := SkipOf(c.gaps)

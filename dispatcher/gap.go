@@ -78,8 +78,8 @@ type CopyTracker interface {
 
 // CopySource is a [Source] that can copy any part of a table at any position.
 type CopySource interface {
-	// TracksCopies reports whether the source can do so for this changefeed. It is called only if the sink is a [CopyTracker],
-	// and before the claim, so spec.Written is unset.
+	// TracksCopies reports whether the source can do so for this changefeed. It is called before the claim, so
+	// spec.Written is unset.
 	TracksCopies(ctx context.Context, spec SourceSpec) (bool, error)
 }
 

@@ -153,7 +153,7 @@ func (r *restoreRig) feed() fsm.Changefeed {
 
 // create creates the changefeed and returns a backup from before the initial copy has finished.
 func (r *restoreRig) create(tables ...string) *fsm.View {
-	anchor, err := postgres.Begin(r.t.Context(), r.uri, "c1", r.name)
+	anchor, err := postgres.Begin(r.t.Context(), r.uri+"&plugin=wal2json", "c1", r.name)
 	require.NoError(r.t, err)
 	c := &fsm.CreateChangefeed{
 		Name: r.name, Source: r.uri, Sink: "sqlite:" + r.sinkFile, SinkFenced: true, Start: anchor.Start, SyncPointEvery: r.syncEvery,

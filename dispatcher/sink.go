@@ -65,7 +65,8 @@ type SinkProperties struct {
 	// MaxWriteMS is the maximum time in milliseconds from a write's lease check to its effect. It is required for unfenced
 	// sinks and ignored otherwise.
 	MaxWriteMS uint32
-	// TracksCopies is true if the sink's writers implement [CopyTracker].
+	// TracksCopies is true if the sink's writers implement [CopyTracker]. With any other sink, the changefeed fails where a
+	// table would have to be skipped or copied again.
 	TracksCopies bool
 	// ResumesBarriers is true if WriteDDL can always be repeated by another writer: it finds an interrupted call either
 	// recorded or without effect, or completes it. A dispatcher that stops during the call then leaves the barrier to its
@@ -82,6 +83,8 @@ type Batch struct {
 	Raw *RawPage
 	// Copy, unless nil, is stored in the same transaction as the rows. Only a [CopyTracker] receives it.
 	Copy *CopyProgress
+	// Cursor is opaque text that says how far a copy has come. A [CopyResumer] stores it in the same transaction as the rows.
+	Cursor string
 	// Resume is the span's position after the batch. The sink stores it in the same transaction as the rows.
 	Resume fsm.Position
 	// SchemaChange, unless zero, is the position of a schema change that the span has passed since its last write. A
@@ -163,8 +166,11 @@ type SpanWriter interface {
 // a sync point, or at a schema change of a replicated table.
 type RowsOnly struct{}
 
-// WriteDDL always returns a *StopError.
+// WriteDDL returns a *StopError, unless the change leaves the changefeed's tables as they are.
 func (RowsOnly) WriteDDL(_ context.Context, ddl DDL, _ func() error) (bool, error) {
+	if ddl.Change.Kind == schema.KindNothing {
+		return false, nil
+	}
 	subject := "a sync point"
 	if ddl.Statement != "" {
 		subject = ddl.Statement

@@ -11,11 +11,8 @@ import (
 // sink, and continues without the span's rows. It still passes barriers and advances its position, and the changefeed's health
 // shows the reason. A later barrier resets the table, and the worker then copies it again.
 
-// tracksCopies reports whether both the source and the sink support gaps.
-func (s *sourceConn) tracksCopies(ctx context.Context, sink SinkProperties) (bool, *exitStatus) {
-	if !sink.TracksCopies {
-		return false, nil
-	}
+// tracksCopies reports whether the source supports gaps.
+func (s *sourceConn) tracksCopies(ctx context.Context) (bool, *exitStatus) {
 	source, err := s.node.cfg.Sources(s.work.Source)
 	copier, track := source.(CopySource)
 	if err == nil && track {
@@ -32,7 +29,7 @@ func (s *sourceConn) tracksCopies(ctx context.Context, sink SinkProperties) (boo
 // refreshGaps is called after a schema change, which may have reset the table. If the span now has gaps, or had been skipped,
 // it reopens the source, which copies according to the gaps that it is opened with.
 func (s *sourceConn) refreshGaps(soft context.Context) *exitStatus {
-	gaps, end := s.copy.readGaps(soft)
+	gaps, end := s.copy.readGaps(soft, s.batch.sinkPos)
 	s.copy.staging.requested, s.copy.staging.due = false, len(gaps) == 0 // a reloaded table is ready for its swap at once
 	if end != nil || (len(gaps) == 0 && SkipOf(s.copy.gaps) == nil) {
 		return end

@@ -46,7 +46,7 @@ type SourceSpec struct {
 	Money MoneyScaler
 }
 
-// Tracked is what a sink has recorded about a span's copies. Without it, a reader copies the whole span if its start position
+// Tracked says which parts of a span the sink lacks. Without it, a reader copies the whole span if its start position
 // has the stage none. With it, the reader copies exactly the gaps. If one of them has a reason, the span is skipped, and the
 // reader delivers no rows at all.
 type Tracked struct{ Gaps []Gap }

@@ -38,7 +38,7 @@ func (s *sourceConn) open(timed, soft context.Context) *exitStatus {
 	if end != nil {
 		return end
 	}
-	s.copy.gaps, end = s.copy.readGaps(timed)
+	s.copy.gaps, end = s.copy.readGaps(timed, s.batch.sinkPos)
 	if end != nil {
 		return end
 	}
@@ -81,7 +81,7 @@ func (s *sourceConn) spec() SourceSpec {
 		Table: TableName{work.Schema, work.Table}, Span: work.Span, Trigger: work.Trigger, Start: s.Position(), Written: s.batch.sinkPos,
 		SourceID: s.sourceID, Replay: s.loss.replaying(), Timeline: s.timeline, Money: s,
 	}
-	if s.copy.tracker != nil {
+	if s.copy.isPaged() {
 		spec.Tracked = &Tracked{Gaps: s.copy.gaps}
 	}
 	return spec

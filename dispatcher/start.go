@@ -153,10 +153,12 @@ func (w *worker) openSink(ctx context.Context) *exitStatus {
 		return end
 	}
 	w.sink.resumesBarriers = sink.Properties().ResumesBarriers
-	track, end := w.source.tracksCopies(ctx, sink.Properties())
+	track, end := w.source.tracksCopies(ctx)
 	if end != nil {
 		return end
 	}
+	w.copy.plain = track && !sink.Properties().TracksCopies
+	track = track && !w.copy.plain
 	source, err := w.node.cfg.Sources(work.Source)
 	if err != nil {
 		return exitStatusOf(err, ReasonSource)
@@ -179,6 +181,9 @@ func (w *worker) openSink(ctx context.Context) *exitStatus {
 	w.activity.openedSink(sw)
 	if tracker, ok := sw.(CopyTracker); track && ok {
 		w.copy.tracker = tracker
+	}
+	if w.copy.plain {
+		w.copy.resumer, _ = sw.(CopyResumer)
 	}
 	w.copy.negotiateStaging(source)
 	w.loss.detector, _ = sw.(LossDetector)

@@ -45,6 +45,7 @@ func (r *replicator) loop(hard, soft context.Context) *exitStatus {
 			end = r.skip(hard, soft, NewStopError(end.reason, end.parts))
 		}
 		if end != nil {
+			r.copy.explainCopyNeeded(end)
 			return end
 		}
 	}
@@ -168,7 +169,11 @@ func (r *replicator) write(hard, soft context.Context) *exitStatus {
 			func(ctx context.Context, a *attempt) error {
 				batch.More = r.batch.last().stream(ctx, &streamed)
 				batch.EnumLabels = r.batch.enumLabels(ctx)
-				return r.sink.writer.Write(ctx, batch, a.allow)
+				taken, err := r.copy.forSink(batch)
+				if err != nil {
+					return err
+				}
+				return r.sink.writer.Write(ctx, taken, a.allow)
 			})
 		if c.result == resultDone {
 			r.markWritten(batch, streamed)

@@ -55,7 +55,7 @@ type ChangefeedsClient interface {
 	// RemoveChangefeed starts the removal of a changefeed. The changefeed stays visible, and its name taken, until its
 	// dispatchers have stopped and an agent has dropped its replication slot.
 	RemoveChangefeed(ctx context.Context, in *RemoveChangefeedRequest, opts ...grpc.CallOption) (*RemoveChangefeedResponse, error)
-	// MigrateChangefeed switches a paused or failed changefeed with a built-in sink from wal2json to pgoutput. A changefeed
+	// MigrateChangefeed switches a paused or failed changefeed from wal2json to pgoutput. A changefeed
 	// that already reads pgoutput is not an error.
 	MigrateChangefeed(ctx context.Context, in *MigrateChangefeedRequest, opts ...grpc.CallOption) (*MigrateChangefeedResponse, error)
 }
@@ -183,7 +183,7 @@ type ChangefeedsServer interface {
 	// RemoveChangefeed starts the removal of a changefeed. The changefeed stays visible, and its name taken, until its
 	// dispatchers have stopped and an agent has dropped its replication slot.
 	RemoveChangefeed(context.Context, *RemoveChangefeedRequest) (*RemoveChangefeedResponse, error)
-	// MigrateChangefeed switches a paused or failed changefeed with a built-in sink from wal2json to pgoutput. A changefeed
+	// MigrateChangefeed switches a paused or failed changefeed from wal2json to pgoutput. A changefeed
 	// that already reads pgoutput is not an error.
 	MigrateChangefeed(context.Context, *MigrateChangefeedRequest) (*MigrateChangefeedResponse, error)
 	mustEmbedUnimplementedChangefeedsServer()

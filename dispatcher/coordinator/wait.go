@@ -82,7 +82,10 @@ func (c *coordinator) lacking(ctx context.Context, view *fsm.View, name string, 
 	if feed.Watermark.Less(at) {
 		return c.describeLag(ctx, view, feed), host.PollPeriod, verification.CheckRunning(view, feed)
 	}
-	if !feeduri.BuiltInSink(feed.Sink) { // only built-in sinks skip tables
+	if !feeduri.BuiltInSink(feed.Sink) { // no agent can read it, so only its dispatchers tell of a skipped table
+		if h := c.health(ctx, view, feed); h.GetReason() == health.ReasonTableSkipped {
+			return "", 0, apierror.TaskFailure(health.ReasonTableSkipped, "%s", h.GetDetail())
+		}
 		return c.differing(ctx, view, feed)
 	}
 	task := verification.ReadBackTask(view, feed, weirv1.TaskKind_TASK_KIND_CHECK_POSITION)

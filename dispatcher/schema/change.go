@@ -22,7 +22,7 @@ const (
 	// KindUnsupported cannot be replicated; see Change.Why.
 	KindUnsupported
 	// KindMigration is the net effect of one source transaction on tables, derived from the catalog; see Change.Steps. Only
-	// a sink that tracks copies receives it.
+	// a sink that tracks copies receives it; see [Change.Plain].
 	KindMigration
 )
 
@@ -73,7 +73,8 @@ type Change struct {
 	Creates bool
 	// SchemaAssumed marks a SET SCHEMA whose table name was unqualified. The old schema is assumed to be public.
 	SchemaAssumed bool
-	// Steps has one entry for each table of a migration.
+	// Steps has one entry for each table of a migration. A [KindUnsupported] from [Change.Plain] has them too, for a sink that
+	// can apply them all at once.
 	Steps []Step
 	// Effects describes the same migration by the tables' ids, if the source has those.
 	Effects []Effect

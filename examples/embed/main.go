@@ -1,4 +1,4 @@
-// Command embed shows how to embed the node runtime in a worker with a custom source and two custom sinks. See README.md.
+// Command embed shows how to embed the node runtime in a worker with two custom sinks, a custom source and PostgreSQL. See README.md.
 package main
 
 import (
@@ -16,6 +16,7 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/fsm"
 )
 
@@ -67,9 +68,13 @@ func create(ctx context.Context, api *client.Client, name, uri string) error {
 
 // run runs the node until ctx is done, and then shuts it down gracefully.
 func run(ctx context.Context, api *client.Client, name string) error {
+	databases, err := postgres.New(postgres.Config{})
+	if err != nil {
+		return err
+	}
 	node, err := dispatcher.New(dispatcher.Config{
-		Node: fsm.NodeName(name), Dialer: api.NodeDialer(), Sources: sourceOf, Sinks: sinkOf,
-		SourceSchemes: []string{"clock"}, SinkSchemes: []string{"cells", "lines"}, // the node gets only changefeeds with these
+		Node: fsm.NodeName(name), Dialer: api.NodeDialer(), Sources: sources(databases), Sinks: sinkOf,
+		SourceSchemes: []string{"clock", postgres.Scheme}, SinkSchemes: []string{"cells", "lines"}, // it gets only changefeeds with these
 		WaitForName: 5 * time.Second, // after a crash, the old lease must expire first
 		Logger:      hclog.New(&hclog.LoggerOptions{Name: "embed", Level: hclog.Info}),
 		Abort: func(reason string) { // a sink is hung past the lease, and only exiting stops it
@@ -83,11 +88,17 @@ func run(ctx context.Context, api *client.Client, name string) error {
 	return node.Run(ctx)
 }
 
-func sourceOf(uri string) (dispatcher.Source, error) {
-	if uri != "clock:" {
-		return nil, unknown("source", uri, "clock:")
+func sources(databases *postgres.Source) func(uri string) (dispatcher.Source, error) {
+	return func(uri string) (dispatcher.Source, error) {
+		switch scheme, _, _ := strings.Cut(uri, ":"); scheme {
+		case "clock":
+			return ticking{}, nil
+		case postgres.Scheme:
+			return databases, nil
+		default:
+			return nil, unknown("source", uri, "clock: and postgres://USER@HOST:PORT/DATABASE")
+		}
 	}
-	return ticking{}, nil
 }
 
 func sinkOf(uri string) (dispatcher.Sink, error) {

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -36,7 +37,7 @@ type lineWriter struct {
 }
 
 type line struct {
-	TS  uint64
+	At  fsm.Position
 	Key string
 	By  string
 	Of  string
@@ -64,7 +65,7 @@ func (w *lineWriter) Claim(_ context.Context, _ dispatcher.Token, start fsm.Posi
 			return start, err
 		}
 		if last.Of == w.origin() {
-			start = start.Max(fsm.Position{TS: last.TS, Stage: fsm.StageRows})
+			start = start.Max(last.At)
 		}
 	}
 	return start, nil
@@ -74,7 +75,7 @@ func (w *lineWriter) Claim(_ context.Context, _ dispatcher.Token, start fsm.Posi
 func (w *lineWriter) Write(_ context.Context, b dispatcher.Batch, allow func() error) error {
 	var out bytes.Buffer
 	for _, c := range b.Changes {
-		written := line{TS: b.Resume.TS, Key: keycode.Describe(c.Key), By: w.spec.Session, Of: w.origin()}
+		written := line{At: b.Resume, Key: keycode.Describe(c.Key), By: w.spec.Session, Of: w.origin()}
 		if err := json.NewEncoder(&out).Encode(written); err != nil {
 			return err
 		}
@@ -121,7 +122,21 @@ type cellTable struct {
 	Holder string
 	Run    uint64
 	Resume fsm.Position
-	Cells  map[string]string
+	Cursor string
+	Rows   map[string]map[string]any // by key and column
+}
+
+// read needs no lock, because the file is replaced atomically.
+func (w *cellWriter) read() (*cellTable, error) {
+	table := &cellTable{Rows: map[string]map[string]any{}}
+	data, err := os.ReadFile(w.path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return table, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	return table, json.Unmarshal(data, table)
 }
 
 // change runs one transaction. The file lock isolates it, and the rename makes it atomic.
@@ -134,18 +149,14 @@ func (w *cellWriter) change(allow func() error, apply func(*cellTable) error) er
 	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
 		return err
 	}
-	table := &cellTable{Cells: map[string]string{}}
-	data, err := os.ReadFile(w.path)
-	if err == nil {
-		err = json.Unmarshal(data, table)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	table, err := w.read()
+	if err != nil {
 		return err
 	}
 	if err := apply(table); err != nil {
 		return err
 	}
-	data, err = json.Marshal(table)
+	data, err := json.Marshal(table)
 	if err != nil {
 		return err
 	}
@@ -175,22 +186,49 @@ func (w *cellWriter) Claim(_ context.Context, token dispatcher.Token, start fsm.
 	return start, err
 }
 
-// Write checks the token in the same transaction that stores the rows and the resume position.
+// Write checks the token in the same transaction that stores the rows, the resume position and a copy's cursor.
 func (w *cellWriter) Write(_ context.Context, b dispatcher.Batch, allow func() error) error {
 	return w.change(allow, func(t *cellTable) error {
 		if t.Token != w.token {
 			return w.fenced(t)
 		}
 		for _, c := range b.Changes {
-			if cell := c.PK[0].Value.Text; c.Op == dispatcher.OpDelete {
-				delete(t.Cells, cell)
-			} else {
-				t.Cells[cell] = c.Columns[len(c.Columns)-1].Value.Text
-			}
+			t.apply(&c)
 		}
-		t.Resume = b.Resume
+		t.Resume, t.Cursor = b.Resume, b.Cursor
 		return nil
 	})
+}
+
+func (t *cellTable) apply(c *dispatcher.Change) {
+	key := hex.EncodeToString([]byte(c.Key))
+	if c.Op == dispatcher.OpDelete {
+		delete(t.Rows, key)
+		return
+	}
+	if t.Rows[key] == nil {
+		t.Rows[key] = map[string]any{}
+	}
+	for _, column := range c.Columns { // an update may omit unchanged columns
+		var cell any = column.Value.Text
+		if column.Value.Kind == dispatcher.KindNull {
+			cell = nil
+		} else if column.Value.Kind == dispatcher.KindBytes {
+			cell = []byte(column.Value.Text)
+		}
+		t.Rows[key][column.Name] = cell
+	}
+}
+
+var _ dispatcher.CopyResumer = (*cellWriter)(nil)
+
+// Cursor lets an interrupted copy continue after its last page.
+func (w *cellWriter) Cursor(context.Context) (string, error) {
+	table, err := w.read()
+	if err != nil {
+		return "", err
+	}
+	return table.Cursor, nil
 }
 
 func (w *cellWriter) fenced(t *cellTable) error {

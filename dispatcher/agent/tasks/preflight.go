@@ -172,7 +172,7 @@ func (c *check) needs() *postgres.Needs {
 	task, facts := c.task, c.task.GetPreflight()
 	needs := &postgres.Needs{
 		Slot: task.GetSlot(), Exists: c.purpose != toCreate, Copies: copies(task) || c.purpose == toReview,
-		Pgoutput: task.GetSink() != "", Money: moneyAt(task.GetSink()),
+		Money: moneyAt(task.GetSink()),
 	}
 	if facts != nil {
 		needs.Slot = facts.GetSlot()

@@ -37,20 +37,25 @@ func setupOf(ctx context.Context, task *weirv1.Task) postgres.Setup {
 
 func createSlot(ctx context.Context, task *weirv1.Task, confirm postgres.Confirm) (anchor postgres.Anchor, err error) {
 	source, slot := task.GetSource(), task.GetSlot()
-	if task.GetPgoutput() {
-		anchor, err = postgres.CreateTrackedSlot(ctx, source, slot, postgres.Setup{Tables: namesOf(task.GetTables())}, confirm)
-	} else {
-		anchor, err = postgres.CreateSlot(ctx, source, slot, confirm)
+	mode, isCustomSink := copyMode(task), task.GetSink() == ""
+	if mode == schema.CopyReplace && isCustomSink {
+		return anchor, cannotReplace()
 	}
-	switch mode := copyMode(task); {
-	case err != nil:
+	anchor, err = postgres.CreateTrackedSlot(ctx, source, slot, postgres.Setup{Tables: namesOf(task.GetTables())}, confirm)
+	switch {
+	case err != nil, isCustomSink:
 	case anchor.Plugin == pgoutput && mode != 0:
 		_, _, err = postgres.PrepareTables(ctx, source, slot, setupOf(ctx, task))
 	case mode == schema.CopyReplace:
 		err = reject(taskreason.NeedsPgoutput, "--existing-rows replace needs pgoutput, which this changefeed cannot use").
-			Next("add plugin=pgoutput to the source URI to see why, or empty the tables at the sink and omit the flag")
+			Next("remove plugin=wal2json from the source URI, or empty the tables at the sink and omit the flag")
 	}
 	return anchor, err
+}
+
+func cannotReplace() error {
+	return reject(taskreason.UnsupportedSink, "--existing-rows replace needs a sqlite, postgres or mysql sink").
+		Next("empty the tables at the sink, and omit the flag")
 }
 
 // readsPgoutput is false for a changefeed that does not exist yet.
@@ -67,6 +72,9 @@ func readsPgoutput(ctx context.Context, task *weirv1.Task) (bool, error) {
 func prepareTables(ctx context.Context, task *weirv1.Task) (*weirv1.Position, error) {
 	if tracked, err := readsPgoutput(ctx, task); err != nil || !tracked {
 		return nil, err
+	}
+	if copyMode(task) == schema.CopyReplace && task.GetSink() == "" {
+		return nil, cannotReplace()
 	}
 	explicit := !position.IsZero(task.GetStart())
 	replays := explicit && !copies(task)
@@ -94,11 +102,16 @@ func prepareTables(ctx context.Context, task *weirv1.Task) (*weirv1.Position, er
 // their earlier changes. It looks for the changefeed's fence rows at the sink. The publication is no evidence: it does not
 // say when a table was added, and a rejected attempt may have added it.
 func checkReplicatedBefore(ctx context.Context, task *weirv1.Task) error {
+	tables := namesOf(task.GetTables())
+	if task.GetSink() == "" {
+		return reject(ReasonNotPublished, "the tables cannot start at an earlier position").
+			Because("a custom sink does not show whether the changefeed's stream has the earlier changes of %s", listOf(tables)).
+			Next("omit --start to copy them, or use --start now")
+	}
 	sink, err := openSink(task.GetSink(), 0)
 	if err != nil {
 		return err
 	}
-	tables := namesOf(task.GetTables())
 	_, own, err := sink.TablesWithRows(ctx, task.GetSink(), task.GetCluster(), task.GetChangefeed(), tables)
 	tables = without(tables, own)
 	if err != nil || len(tables) == 0 {

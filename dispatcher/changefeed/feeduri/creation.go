@@ -8,7 +8,7 @@ import (
 
 // Creation holds the settings of a new changefeed that decide its source URI and its replication slot.
 type Creation struct {
-	Source, Sink string
+	Source string
 	// NewTables is "add" or "ignore", or empty if the request does not say.
 	NewTables string
 	Exclude   []string
@@ -38,8 +38,6 @@ func (c *Creation) CheckScope() (field, problem string) {
 		return field, "applies only to a PostgreSQL source; omit it"
 	case !c.NeedsPgoutput():
 		return "", ""
-	case !BuiltInSink(c.Sink):
-		return field, "needs a sqlite, postgres or mysql sink; omit it"
 	case !c.NeedsSlot():
 		return field, "needs a new replication slot; omit the start position"
 	default:

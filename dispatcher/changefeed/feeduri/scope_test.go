@@ -16,9 +16,8 @@ func TestScopeIsStoredInTheSource(t *testing.T) {
 
 func TestScopeNeedsPgoutput(t *testing.T) {
 	for problem, r := range map[string]*Creation{
-		"PostgreSQL source": {Source: "wal2json:/log", Sink: "sqlite:/db"},
-		"mysql sink":        {Source: "postgres://u@a/db", Sink: "custom:"},
-		"start position":    {Source: "postgres://u@a/db", Sink: "sqlite:/db", HasStart: true},
+		"PostgreSQL source": {Source: "wal2json:/log"},
+		"start position":    {Source: "postgres://u@a/db", HasStart: true},
 	} {
 		r.Exclude = []string{"t"}
 		field, got := r.CheckScope()

@@ -16,6 +16,8 @@ const (
 	SlotInUse = "SLOT_IN_USE"
 	// NeedsPgoutput rejects a feature that a changefeed lacks because it reads wal2json.
 	NeedsPgoutput = "NEEDS_PGOUTPUT"
+	// UnsupportedSink rejects a feature that needs a built-in sink.
+	UnsupportedSink = "UNSUPPORTED_SINK"
 )
 
 // Reason codes of verifications.

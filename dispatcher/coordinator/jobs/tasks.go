@@ -83,10 +83,9 @@ func slotTask(view *fsm.View, name string, kind weirv1.TaskKind) (*weirv1.Task, 
 		return nil, feed, apierror.RejectedAt(fsm.ChangefeedRemoving, fsm.Facts{Changefeed: name, ChangefeedID: feed.ID}, view.Meta().Index)
 	case feed.Run == 0:
 		return nil, feed, apierror.RejectedAt(fsm.UnknownChangefeed, fsm.Facts{Changefeed: name}, view.Meta().Index)
-	case !fsm.HasSlot(feed.Source) || !feeduri.BuiltInSink(feed.Sink):
-		return nil, feed, apierror.TaskFailure(taskreason.NeedsPgoutput, "changefeed %s cannot read pgoutput, which needs a PostgreSQL source and a sqlite, postgres or mysql sink",
-			name).
-			Next("create another changefeed that has them")
+	case !fsm.HasSlot(feed.Source):
+		return nil, feed, apierror.TaskFailure(taskreason.NeedsPgoutput, "changefeed %s cannot read pgoutput, which needs a PostgreSQL source", name).
+			Next("create another changefeed that has one")
 	default:
 		return &weirv1.Task{Kind: kind, Source: feed.Source, Slot: slotname.Of(view.Meta().Cluster, name)}, feed, nil
 	}
@@ -97,6 +96,9 @@ func copyTask(view *fsm.View, req *weirv1.CopyTablesRequest) (*weirv1.Task, erro
 	switch {
 	case err != nil:
 		return nil, err
+	case !feeduri.BuiltInSink(feed.Sink):
+		return nil, apierror.TaskFailure(taskreason.UnsupportedSink, "changefeed %s has a custom sink, whose rows Weir cannot replace", feed.Name).
+			Next("run weir table drop, remove the table at the sink, and run weir table add")
 	case len(req.GetTables()) == 0:
 		return nil, apierror.Malformed("tables", "is empty")
 	case weirv1.ExistingRows_name[int32(req.GetExistingRows())] == "":

@@ -92,27 +92,37 @@ func startMode(r commands.TablesRequest) weirv1.StartMode {
 func slotTask(cluster string, r, resolved *weirv1.CreateChangefeedRequest) *weirv1.Task {
 	task := &weirv1.Task{
 		Kind: weirv1.TaskKind_TASK_KIND_CREATE_SLOT, Source: resolved.GetSource(), Slot: slotname.Of(cluster, r.GetName()),
-		Tables: resolved.GetTables(), StartMode: r.GetStartMode(), ExistingRows: r.GetExistingRows(), Pgoutput: feeduri.BuiltInSink(r.GetSink()),
+		Tables: resolved.GetTables(), StartMode: r.GetStartMode(), ExistingRows: existingRows(r, r.GetSink()),
+		Pgoutput: true, // for agents of release 0.7.0
 	}
-	if task.GetPgoutput() && r.GetExistingRows() != 0 {
+	if feeduri.BuiltInSink(r.GetSink()) && r.GetExistingRows() != 0 {
 		task.Sink, task.Cluster = r.GetSink(), cluster
 	}
 	return task
 }
 
+// existingRows returns what a task has to do about rows at the sink. A copy to a custom sink merges without being asked to.
+func existingRows(r commands.TablesRequest, sink string) weirv1.ExistingRows {
+	if r.GetExistingRows() == weirv1.ExistingRows_EXISTING_ROWS_MERGE && !feeduri.BuiltInSink(sink) {
+		return weirv1.ExistingRows_EXISTING_ROWS_UNSPECIFIED
+	}
+	return r.GetExistingRows()
+}
+
 // publishTask publishes the tables of a request, given before and after [Resolve]. If its result has a start position,
-// that replaces the planned one. It is nil for a plain copy, which publishes its table itself, and for a changefeed that
-// cannot read pgoutput.
+// that replaces the planned one. It is nil for a plain copy, which publishes its table itself, and for a source other
+// than PostgreSQL.
 func publishTask(target Target, r, resolved *weirv1.AddTablesRequest) *weirv1.Task {
 	task := &weirv1.Task{
 		Kind: weirv1.TaskKind_TASK_KIND_PREPARE_TABLES, Source: target.Source, Slot: slotname.Of(target.Cluster, target.Changefeed),
-		Tables: resolved.GetTables(), Start: r.GetStart(), StartMode: startMode(r), ExistingRows: r.GetExistingRows(),
+		Tables: resolved.GetTables(), Start: r.GetStart(), StartMode: startMode(r), ExistingRows: existingRows(r, target.Sink),
 	}
 	copies := task.GetStartMode() == weirv1.StartMode_START_MODE_COPY || commands.StartsWithCopy(r.GetStart())
-	if !fsm.HasSlot(target.Source) || !feeduri.BuiltInSink(target.Sink) || (copies && r.GetExistingRows() == 0) {
+	if !fsm.HasSlot(target.Source) || (copies && task.GetExistingRows() == 0) {
 		return nil
 	}
-	if !nodewire.IsZeroPosition(r.GetStart()) || r.GetExistingRows() != 0 {
+	needsSink := !nodewire.IsZeroPosition(r.GetStart()) || r.GetExistingRows() != 0
+	if needsSink && feeduri.BuiltInSink(target.Sink) {
 		task.Sink, task.Cluster, task.Changefeed = target.Sink, target.Cluster, target.Changefeed
 	}
 	return task

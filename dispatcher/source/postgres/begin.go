@@ -37,27 +37,16 @@ func (a Anchor) WithoutRows() fsm.Position { return changelog.RowsAt(a.Start.TS)
 
 // Begin creates a changefeed's anchor slot, or reuses an existing one, and checks the prerequisites for streaming. Creating
 // the slot waits for the server's open transactions.
-//
-// A new slot uses wal2json. With a built-in sink, prefer [CreateTrackedSlot].
 func Begin(ctx context.Context, uri, cluster, changefeed string) (Anchor, error) {
-	return CreateSlot(ctx, uri, SlotName(cluster, changefeed), nil)
+	return CreateTrackedSlot(ctx, uri, SlotName(cluster, changefeed), Setup{}, nil)
 }
 
-// CreateSlot is like [Begin], but takes the slot's name. A new slot uses wal2json, which works with every sink.
-//
-// If confirm is not nil, the caller must be the only process that is responsible for the slot. CreateSlot then terminates
-// the session of any predecessor that still holds the slot's lock.
-func CreateSlot(ctx context.Context, uri, name string, confirm Confirm) (Anchor, error) {
-	return createSlot(ctx, uri, name, nil, confirm)
-}
-
-// CreateTrackedSlot is [CreateSlot] for a sink that is a [dispatcher.CopyTracker]. A new slot uses pgoutput, unless the URI
+// CreateTrackedSlot is like [Begin], but takes the slot's name and the tables to publish. A new slot uses pgoutput, unless the URI
 // has plugin=wal2json.
-func CreateTrackedSlot(ctx context.Context, uri, name string, setup Setup, confirm Confirm) (Anchor, error) {
-	return createSlot(ctx, uri, name, &setup, confirm)
-}
-
-func createSlot(ctx context.Context, uri, name string, setup *Setup, confirm Confirm) (anchor Anchor, err error) {
+//
+// If confirm is not nil, the caller must be the only process that is responsible for the slot. CreateTrackedSlot then terminates
+// the session of any predecessor that still holds the slot's lock.
+func CreateTrackedSlot(ctx context.Context, uri, name string, setup Setup, confirm Confirm) (anchor Anchor, err error) {
 	loc, err := parseURI(uri)
 	if err != nil {
 		return Anchor{}, err
@@ -70,7 +59,7 @@ func createSlot(ctx context.Context, uri, name string, setup *Setup, confirm Con
 		if err := lockSlot(ctx, conn, name, mode, confirm); err != nil {
 			return err
 		}
-		slot, created, err := loc.establish(ctx, conn, name, setup)
+		slot, created, err := loc.establish(ctx, conn, name, &setup)
 		if err != nil {
 			return err
 		}
@@ -78,16 +67,15 @@ func createSlot(ctx context.Context, uri, name string, setup *Setup, confirm Con
 			return loc.slotLost(name, "has lost its WAL; remove it with weir source slots --drop "+name)
 		}
 		anchor = Anchor{Slot: name, Created: created, Start: copyFrom(slot.Confirmed.TS), Plugin: slot.plugin}
-		if err := loc.tryStream(ctx, name, slot.plugin); err != nil || setup == nil {
+		if err := loc.tryStream(ctx, name, slot.plugin); err != nil {
 			return err
 		}
-		return loc.requestExisting(ctx, conn, name, slot.plugin, setup)
+		return loc.requestExisting(ctx, conn, name, slot.plugin, &setup)
 	})
 	return anchor, err
 }
 
-// establish returns the anchor. If there is none, it chooses the plug-in and creates the anchor. setup is nil if the sink
-// cannot work with pgoutput.
+// establish returns the anchor. If there is none, it chooses the plug-in and creates the anchor.
 func (l *location) establish(ctx context.Context, conn *pgconn.PgConn, name string, setup *Setup) (s Slot, created bool, err error) {
 	s, exists, err := findSlot(ctx, conn, name)
 	plugin := s.plugin
@@ -108,15 +96,15 @@ func (l *location) establish(ctx context.Context, conn *pgconn.PgConn, name stri
 // choosePlugin returns the plug-in for a new anchor, and creates the publication for pgoutput. It leaves none behind if
 // that fails.
 func (l *location) choosePlugin(ctx context.Context, conn *pgconn.PgConn, name string, setup *Setup) (string, error) {
-	if setup != nil && l.plugin != wal2json {
+	if l.plugin != wal2json {
 		err := l.setUpPublication(ctx, conn, name, setup.Tables)
 		if err != nil {
 			return "", errors.Join(err, dropPublication(ctx, conn, name))
 		}
 		return pgoutput, nil
 	}
-	if l.needsPgoutput() || (setup != nil && setup.Existing == schema.CopyReplace) {
-		return "", &dispatcher.StopError{Reason: ReasonNeedsPgoutput, Text: "these options need pgoutput and a built-in sink"}
+	if setup.Existing == schema.CopyReplace {
+		return "", &dispatcher.StopError{Reason: ReasonNeedsPgoutput, Text: "replacing existing rows needs pgoutput", NextStep: "remove plugin=wal2json"}
 	}
 	return wal2json, l.checkWal2jsonEncoding(conn)
 }
@@ -129,7 +117,7 @@ func (l *location) checkWal2jsonEncoding(conn *pgconn.PgConn) error {
 	return &dispatcher.StopError{
 		Reason:   ReasonEncoding,
 		Text:     fmt.Sprintf("%s has the encoding %s, which wal2json does not convert", l.describe(), encoding),
-		NextStep: "use pgoutput: run weir source install, and choose a built-in sink",
+		NextStep: "use pgoutput: run weir source install, and remove plugin=wal2json from the source URI",
 	}
 }
 

@@ -6,7 +6,7 @@
 //
 // The URI is postgres://USER@HOST:PORT/DATABASE, with libpq's options and:
 //
-//	plugin=pgoutput|wal2json  for a new changefeed; by default pgoutput, if the sink tracks copies
+//	plugin=pgoutput|wal2json  for a new changefeed; by default pgoutput
 //	ddl=true|recopy|false     schema changes come from the event triggers, cause a new copy, or are left to the user
 //	new_tables=add|ignore     whether created tables join the changefeed
 //	exclude=PATTERN           tables that do not join; repeatable
@@ -17,8 +17,8 @@
 //
 // A ts is the WAL offset in an [fsm.Position]. A changefeed's anchor is its one persistent replication slot. "The trigger"
 // is the dispatcher that reads a changefeed's schema changes; it is unrelated to the event triggers, which are PostgreSQL
-// objects that [Install] creates. A gap is a key range that the sink records as incomplete, and a reader is tracked if its
-// sink records gaps; see [dispatcher.CopyTracker].
+// objects that [Install] creates. A gap is a key range that the sink records as incomplete, and a reader is tracked if it
+// is given its span's gaps; see [dispatcher.Tracked].
 //
 // # Invariants
 //

@@ -55,10 +55,10 @@ func TestSchemaChangesAreOrderedAmongRows(t *testing.T) {
 func TestMissingEventTriggerIsRejected(t *testing.T) {
 	s := newServer(t)
 	s.exec("ALTER EVENT TRIGGER weir_drop DISABLE")
-	_, err := Begin(t.Context(), s.uri, "cluster", "feed")
+	_, err := Begin(t.Context(), s.wal2jsonURI(), "cluster", "feed")
 	require.Equal(t, ReasonNoEventTrigger, stopOf(t, err).Reason)
 	require.Empty(t, s.slots())
-	_, err = Begin(t.Context(), s.uri+"&ddl=false", "cluster", "feed")
+	_, err = Begin(t.Context(), s.wal2jsonURI()+"&ddl=false", "cluster", "feed")
 	require.NoError(t, err)
 }
 

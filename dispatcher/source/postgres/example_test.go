@@ -9,9 +9,9 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// This example prepares a database and follows one table through wal2json, as a node with a custom sink does. A program
-// that embeds the node runtime returns the Source from [dispatcher.Config.Sources] instead of opening readers itself.
-// The example needs a server with wal_level = logical and the wal2json plug-in.
+// This example prepares a database and follows one table, as a node does. A program that embeds
+// the node runtime returns the Source from [dispatcher.Config.Sources] instead of opening readers itself.
+// The example needs a server with wal_level = logical.
 func Example() {
 	if err := followOrders(context.Background()); err != nil {
 		fmt.Println(err)
@@ -35,7 +35,8 @@ func followOrders(ctx context.Context) error {
 	reader, err := source.Open(ctx, dispatcher.SourceSpec{
 		URI: uri, Cluster: "prod", Changefeed: "orders",
 		Table: dispatcher.TableName{Schema: "public", Name: "orders"}, Span: fsm.WholeTable(),
-		Start: anchor.Start, // first the existing rows, then their changes
+		Start:   anchor.Start, // first the existing rows, then their changes
+		Tracked: &dispatcher.Tracked{Gaps: []dispatcher.Gap{{Span: fsm.WholeTable()}}},
 	})
 	if err != nil {
 		return err
@@ -46,7 +47,17 @@ func followOrders(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		fmt.Println(len(tx.Changes), "changes up to", tx.Position)
+		rows := len(tx.Changes)
+		if tx.More != nil { // the transaction is too large for memory
+			err := tx.More(ctx, func(chunk []dispatcher.Change) error {
+				rows += len(chunk)
+				return nil
+			})
+			if err != nil {
+				return err
+			}
+		}
+		fmt.Println(rows, "changes up to", tx.Position)
 	}
 }
 

@@ -20,8 +20,6 @@ type Needs struct {
 	Tables []dispatcher.TableName
 	// Copies is set if the tables begin with a copy.
 	Copies bool
-	// Pgoutput is set if the sink can work with pgoutput.
-	Pgoutput bool
 	// Streams is the number of agents that may read the changefeed at once.
 	Streams int
 	// Others are the cluster's other changefeeds with a PostgreSQL source, on any server.
@@ -140,7 +138,7 @@ func (c *checker) readFacts(ctx context.Context) error {
 		anyStandbyCounts: row.at(9) == "t",
 	}
 	c.plugin = pgoutput
-	if !c.needs.Pgoutput || c.loc.plugin == wal2json {
+	if c.loc.plugin == wal2json {
 		c.plugin = wal2json
 	}
 	if c.facts.standby { // findSlot needs pg_current_wal_insert_lsn, which fails on a standby

@@ -44,7 +44,7 @@ func TestPreflightKeepsRoomForOtherChangefeedsAndABackup(t *testing.T) {
 		{6, nil, "max_replication_slots = 11 max_wal_senders = 9"},
 	} {
 		t.Run(strconv.Itoa(i), func(t *testing.T) {
-			found, err := Preflight(t.Context(), s.uri, &Needs{Slot: SlotName("cluster", "new"), Pgoutput: true, Streams: c.streams, Others: c.others})
+			found, err := Preflight(t.Context(), s.uri, &Needs{Slot: SlotName("cluster", "new"), Streams: c.streams, Others: c.others})
 			require.NoError(t, err)
 			var settings []string
 			for _, p := range found.Server {
@@ -73,7 +73,7 @@ func TestPreflightRejectsAServerThatWouldTakeWeirForAStandby(t *testing.T) {
 	for names, want := range map[string]bool{`*`: true, `ANY 1 (db2,"*")`: true, `FIRST 1 (db2, "db*")`: false} {
 		s.exec("ALTER SYSTEM SET synchronous_standby_names = "+literal(names), "SELECT pg_reload_conf()")
 		require.Eventually(t, func() bool { return s.value("SHOW synchronous_standby_names") == names }, 20*time.Second, 5*time.Millisecond)
-		found, err := Preflight(t.Context(), s.uri, &Needs{Slot: SlotName("cluster", "new"), Pgoutput: true})
+		found, err := Preflight(t.Context(), s.uri, &Needs{Slot: SlotName("cluster", "new")})
 		require.NoError(t, err)
 		require.Equal(t, want, slices.ContainsFunc(found.Server, func(p preflight.Problem) bool { return !p.Warning }), names)
 	}

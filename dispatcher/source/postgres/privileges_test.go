@@ -267,7 +267,7 @@ func TestATablesOwnerCanRunCodeAsTheSourceUser(t *testing.T) {
 		AS 'BEGIN IF current_user <> ''`+owner+`'' THEN RAISE ''ran as %'', current_user; END IF; RETURN 0; END'`,
 		"CREATE INDEX ON t ((id + public.trap()))"))
 	rejects := func() bool {
-		found, err := Preflight(t.Context(), s.uri, &Needs{Slot: SlotName("cluster", "feed"), Pgoutput: true})
+		found, err := Preflight(t.Context(), s.uri, &Needs{Slot: SlotName("cluster", "feed")})
 		require.NoError(t, err)
 		return slices.ContainsFunc(found.Server, func(p preflight.Problem) bool { return p.Reason == reasonSuperuser && !p.Warning })
 	}
@@ -325,7 +325,7 @@ func TestWeirsOwnRequestsCountUnderOutdatedTriggers(t *testing.T) {
 	require.NoError(t, err)
 	s := newServer(t)
 	s.exec("CREATE TABLE t (id int PRIMARY KEY); DROP SCHEMA weir_source CASCADE", string(script))
-	found, err := Preflight(t.Context(), s.uri, &Needs{Slot: SlotName("cluster", "feed"), Pgoutput: true})
+	found, err := Preflight(t.Context(), s.uri, &Needs{Slot: SlotName("cluster", "feed")})
 	require.NoError(t, err)
 	require.True(t, slices.ContainsFunc(found.Server, func(p preflight.Problem) bool { return p.Reason == ReasonInstallOutdated && !p.Warning }))
 	trigger := s.openTrigger(pgoutput)

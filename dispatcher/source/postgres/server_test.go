@@ -59,9 +59,11 @@ func (s *server) slots() []Slot {
 	return slots
 }
 
-// begin creates the anchor and returns the start position for an initial copy.
+func (s *server) wal2jsonURI() string { return s.uri + "&plugin=wal2json" }
+
+// begin creates a wal2json anchor and returns the start position for an initial copy.
 func (s *server) begin() fsm.Position {
-	at, err := Begin(s.t.Context(), s.uri, "cluster", "feed")
+	at, err := Begin(s.t.Context(), s.wal2jsonURI(), "cluster", "feed")
 	require.NoError(s.t, err)
 	return at.Start
 }

@@ -26,7 +26,7 @@ func TestPausedProcessCannotChangeASlot(t *testing.T) {
 		return nil
 	}
 
-	_, err := CreateSlot(t.Context(), s.uri, name, remove)
+	_, err := CreateTrackedSlot(t.Context(), s.wal2jsonURI(), name, Setup{}, remove)
 	require.Error(t, err)
 	require.Empty(t, s.slots(), "a stale task created the slot after the cleanup")
 
@@ -60,7 +60,7 @@ func TestRemoveSlotEndsCopiesAndUnfinishedCreations(t *testing.T) {
 	require.NoError(t, err)
 	created := make(chan error)
 	go func() {
-		_, err := CreateSlot(t.Context(), s.uri, name, nil) // waits for the transaction
+		_, err := CreateTrackedSlot(t.Context(), s.wal2jsonURI(), name, Setup{}, nil) // waits for the transaction
 		created <- err
 	}()
 	require.Eventually(t, func() bool { return len(s.slots()) > 0 }, 20*time.Second, 10*time.Millisecond)
@@ -79,7 +79,7 @@ func TestAnAnchorIsNotUsedWhileItIsBeingCreated(t *testing.T) {
 	require.NoError(t, err)
 	results := make(chan error, 3)
 	create := func() {
-		_, err := CreateSlot(t.Context(), s.uri, name, nil)
+		_, err := CreateTrackedSlot(t.Context(), s.wal2jsonURI(), name, Setup{}, nil)
 		results <- err
 	}
 	go create() // waits for the transaction

@@ -175,17 +175,23 @@ func (s *Source) Open(ctx context.Context, spec dispatcher.SourceSpec) (r dispat
 		case spec.Tracked != nil:
 			r, err = s.openTracked(ctx, conn, loc, spec, &slot)
 		case spec.Start.TS >= from:
-			err = &dispatcher.StopError{
-				Reason: ReasonNeedsPgoutput, MayHeal: true,
-				Text:     fmt.Sprintf("%s: the changefeed reads pgoutput, and this node's sink does not track copies", loc.describe()),
-				NextStep: "use weir agent for it",
-			}
+			err = loc.needsTracking()
 		default:
 			r, err = s.openWal2json(ctx, conn, loc, spec, &slot, from)
 		}
 		return err
 	})
 	return r, err
+}
+
+// needsTracking is the error for a reader of pgoutput that is opened without its gaps.
+func (l *location) needsTracking() error {
+	return &dispatcher.StopError{
+		Reason: ReasonNeedsPgoutput, MayHeal: true,
+		Text: fmt.Sprintf("%s: the changefeed reads pgoutput, and its reader was opened without SourceSpec.Tracked", l.describe()),
+		NextStep: "a program that wraps the source must forward TracksCopies, and one that wraps a sink's writer must forward Gaps " +
+			"or clear SinkProperties.TracksCopies",
+	}
 }
 
 // openWal2json returns a reader that ends at the position until.
@@ -245,6 +251,9 @@ func prepare(ctx context.Context, conn *pgconn.PgConn, loc *location, spec *disp
 	}
 	var err error
 	if !exists && needsInitialCopy(spec) {
+		if loc.plugin != wal2json { // TracksCopies creates the anchor for pgoutput
+			return slot, loc.needsTracking()
+		}
 		slot, _, err = ensureAnchor(ctx, conn, anchor, wal2json)
 		exists = true
 	}

@@ -144,7 +144,7 @@ var catalog = []section{
 		{"INVALID_SOURCE INVALID_SINK", "The [URI](replication/uris.md#uris) is invalid.", "Correct it."},
 		{
 			"UNSUPPORTED_SOURCE UNSUPPORTED_SINK",
-			"The node does not support the URI's scheme.",
+			"The node does not support the URI's scheme, or the request needs a built-in sink.",
 			"Correct the URI, or make all nodes advertise their schemes and resume.",
 		},
 		{"SCENARIO_DIFFERS", "A scenario's output is unexpected.", "Read the printed diff."},
@@ -258,7 +258,7 @@ var catalog = []section{
 			"A value is not UTF-8, a key changes in the conversion to UTF-8, or a row exceeds 512 MiB as text.",
 			"Correct the row, then `weir table copy`.",
 		},
-		{"COPY_NEEDED COPY_DEFERRED", "The table is about to be copied again.", "Wait."},
+		{"COPY_NEEDED COPY_DEFERRED", "The table has to be copied again.", "Wait, unless it has a [custom sink](replication/uris.md#postgresql-to-a-custom-sink)."},
 		{"NEEDS_PGOUTPUT", "The changefeed reads wal2json.", "[Migrate it](replication/wal2json.md#migrate-to-pgoutput)."},
 		{
 			"SOURCE_SUPERUSER",

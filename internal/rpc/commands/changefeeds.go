@@ -45,7 +45,7 @@ func createChangefeed(req *weirv1.CreateChangefeedRequest) (fsm.Command, error) 
 func CreationOf(req *weirv1.CreateChangefeedRequest) *feeduri.Creation {
 	newTables := map[weirv1.NewTables]string{weirv1.NewTables_NEW_TABLES_ADD: "add", weirv1.NewTables_NEW_TABLES_IGNORE: "ignore"}
 	return &feeduri.Creation{
-		Source: req.GetSource(), Sink: req.GetSink(), NewTables: newTables[req.GetNewTables()], Exclude: req.GetExclude(),
+		Source: req.GetSource(), NewTables: newTables[req.GetNewTables()], Exclude: req.GetExclude(),
 		HasStart: !nodewire.IsZeroPosition(req.GetStart()), ReplacesRows: req.GetExistingRows() == weirv1.ExistingRows_EXISTING_ROWS_REPLACE,
 	}
 }

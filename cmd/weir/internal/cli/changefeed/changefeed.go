@@ -93,7 +93,7 @@ func (c *CreateFlags) request(x *call.Call, name, source, sink string) (*weirv1.
 		SinkFenced: true,
 	}
 	creation := feeduri.Creation{
-		Source: source, Sink: sink, NewTables: c.NewTables, Exclude: exclude, HasStart: !position.IsZero(req.GetStart()),
+		Source: source, NewTables: c.NewTables, Exclude: exclude, HasStart: !position.IsZero(req.GetStart()),
 		ReplacesRows: req.GetExistingRows() == weirv1.ExistingRows_EXISTING_ROWS_REPLACE,
 	}
 	if field, problem := creation.CheckScope(); field != "" {

@@ -126,7 +126,7 @@ class ChangefeedsServicer(object):
         raise NotImplementedError('Method not implemented!')
 
     def MigrateChangefeed(self, request, context):
-        """MigrateChangefeed switches a paused or failed changefeed with a built-in sink from wal2json to pgoutput. A changefeed
+        """MigrateChangefeed switches a paused or failed changefeed from wal2json to pgoutput. A changefeed
         that already reads pgoutput is not an error.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
