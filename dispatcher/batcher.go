@@ -1,6 +1,7 @@
 package dispatcher
 
 import (
+	"context"
 	"fmt"
 	"time"
 
@@ -27,7 +28,7 @@ const maxBatchBytes = 8 << 20
 type batcher struct {
 	*assignment
 	copy          *spanCopy
-	checksReplays bool // the sink is a LossDetector; see checkReplayable
+	checksReplays bool // the sink is a ReplicaWriter; see checkReplayable
 
 	prefetch    *prefetcher
 	pending     []Transaction // the current batch; never extends beyond barrier
@@ -125,6 +126,15 @@ func (b *batcher) build() Batch {
 		all.Raw = tx.Raw
 	}
 	return all
+}
+
+// enumLabels binds the reader's EnumLabels to a sink call. It returns nil if the reader has none.
+func (b *batcher) enumLabels(ctx context.Context) func() (map[string][]string, error) {
+	r, ok := b.prefetch.reader.(TableReader)
+	if !ok {
+		return nil
+	}
+	return func() (map[string][]string, error) { return r.EnumLabels(ctx) }
 }
 
 // last returns the newest transaction of a batch that is not empty.

@@ -30,14 +30,14 @@ func (r *pageRelay) run() {
 	t := r.t
 	source, err := postgres.New(postgres.Config{})
 	require.NoError(t, err)
-	gaps, err := r.writer.(dispatcher.CopyTracker).Gaps(t.Context())
+	gaps, err := r.writer.(dispatcher.ReplicaWriter).Gaps(t.Context())
 	require.NoError(t, err)
 	r.spec.Tracked = &dispatcher.Tracked{Gaps: gaps}
 	reader, err := source.Open(t.Context(), r.spec)
 	require.NoError(t, err)
 	defer func() { require.NoError(t, reader.Close()) }()
 	reader.(dispatcher.RawPageReader).AllowRawPages()
-	reader.(dispatcher.BinaryPageReader).AllowBinaryPages(r.writer.(dispatcher.BinaryPageWriter).WantsBinaryPages)
+	reader.(dispatcher.RawPageReader).AllowBinaryPages(r.writer.(dispatcher.RawPageWriter).WantsBinaryPages)
 	for done := false; !done; {
 		tx, err := reader.Next(t.Context())
 		require.NoError(t, err)

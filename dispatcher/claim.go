@@ -98,7 +98,7 @@ func (m *claimer) probeIfIdle(hard, soft context.Context) *exitStatus {
 func (m *claimer) probe(hard, soft context.Context) *exitStatus {
 	n := m.node
 	m.activity.write(n.elapsed(), n.cfg.Wall(), nil)
-	identified, err := m.loss.detector.Probe(soft)
+	identified, err := m.sink.replica.Probe(soft)
 	switch {
 	case soft.Err() != nil:
 		return stopped()
@@ -126,7 +126,7 @@ func (m *claimer) probe(hard, soft context.Context) *exitStatus {
 func (m *claimer) awaitIdentity(hard, soft context.Context) *exitStatus {
 	n := m.node
 	began := n.elapsed()
-	for attempt := 1; m.loss.detector != nil && !m.loss.identified; attempt++ {
+	for attempt := 1; m.sink.replica != nil && !m.loss.identified; attempt++ {
 		delay := noderuntime.Backoff(m.pair.Epoch.String(), attempt, 5*time.Millisecond, time.Second)
 		if clock.Sleep(soft, n.cfg.Timers, delay) != nil {
 			return stopped()

@@ -17,11 +17,11 @@ type spanCopy struct {
 	*assignment
 	sink *sinkConn
 
-	tracker CopyTracker // the writer, if it stores the gaps
-	plain   bool        // the source needs gaps, and the sink stores none; see plaincopy.go
-	resumer CopyResumer // the writer of a plain sink, if it is one
-	gaps    []Gap       // the span's gaps as of the time when the source was opened
-	copied  int         // rows read by the copy
+	tracker ReplicaWriter // the writer, if it stores the gaps
+	plain   bool          // the source needs gaps, and the sink stores none; see plaincopy.go
+	resumer CopyResumer   // the writer of a plain sink, if it is one
+	gaps    []Gap         // the span's gaps as of the time when the source was opened
+	copied  int           // rows read by the copy
 	staging stagedCopy
 }
 

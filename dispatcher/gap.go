@@ -35,7 +35,7 @@ type Gap struct {
 	Rows           uint64
 	Reason, Detail string
 	// StaleSinceMS is the Unix time in milliseconds since which the replica's rows in the range have not been updated. It is 0
-	// if the range has no old rows. Only a [CopyStager] stores it and Staging.
+	// if the range has no old rows. Only a [ReplicaWriter] stores it and Staging.
 	StaleSinceMS int64
 	Staging      Staging
 }
@@ -60,34 +60,26 @@ type CopyProgress struct {
 // yields empty chunks, which let the sink keep its transaction from timing out.
 type ChangeStream func(yield func([]Change) error) error
 
-// CopyTracker is a [SpanWriter] that records the gaps of its table, so that a copy survives its dispatcher and a table that
-// cannot be replicated stops no other. All of this applies only with [SinkSpec.TrackCopies].
-//
-//   - The first claim of a table that starts at stage none opens a gap over the whole table. Its reason is
-//     [ReasonSinkHasRows] if the table has foreign rows, and [ReasonCopyNeeded] if the table is an earlier replica.
-//   - WriteDDL applies a [schema.KindMigration]. It resets a table if the step needs a copy, the table has gaps, or the
-//     actions cannot be applied: the table gets the step's definition, no rows, and a gap without a reason. If that fails
-//     permanently too, the gap gets the failure's reason. No table's failure fails the barrier. A [CopyStager] postpones the
-//     change of the table until the copy is complete.
-//   - WriteDDL succeeds without a record for a sync point at which one of [DDL.Tables] has a gap.
-//   - Write stores [Batch.Copy]. A batch without changes succeeds whatever the state of the table.
-type CopyTracker interface {
-	// Gaps returns the gaps within the writer's span, in key order. It is called after a claim and changes nothing.
-	Gaps(ctx context.Context) ([]Gap, error)
-}
-
-// CopySource is a [Source] that can copy any part of a table at any position.
+// CopySource is a [Source] that can copy any part of a table at any position, and can follow a failover.
 type CopySource interface {
-	// TracksCopies reports whether the source can do so for this changefeed. It is called before the claim, so
+	// TracksCopies reports whether the source can copy in that way for this changefeed. It is called before the claim, so
 	// spec.Written is unset.
 	TracksCopies(ctx context.Context, spec SourceSpec) (bool, error)
+	// RequestSwap ends a staged copy. It appends a migration to the log that has each table's current definition, and changes nothing.
+	RequestSwap(ctx context.Context, spec SourceSpec, tables []TableName) error
+	// Timeline returns the current timeline, or nil if the changefeed cannot follow a failover. It is called before the claim,
+	// and only if the writer is a [ReplicaWriter]. All readers of the placement get the result in [SourceSpec.Timeline].
+	Timeline(ctx context.Context, spec SourceSpec) (Timeline, error)
 }
 
-// CopyRequester is a [Reader] that can append a barrier to its log that resets its table.
-type CopyRequester interface {
+// TableReader is a [Reader] that can reach its table at the source. Its methods may be called concurrently with Next.
+type TableReader interface {
 	// RequestCopy is called when the span is about to be skipped because of cause. If a new copy would remove that cause, it
-	// appends such a barrier and returns true. It may be called concurrently with Next.
+	// appends a barrier to its log that resets the table, and returns true.
 	RequestCopy(ctx context.Context, cause *StopError) (requested bool, err error)
+	// EnumLabels returns the current labels in order, by the name of each column that holds an enum. A sink with enums of its own
+	// uses them to add new labels.
+	EnumLabels(ctx context.Context) (map[string][]string, error)
 }
 
 // TableError is a reader's permanent error that concerns only its table. With [SourceSpec.Tracked] it skips the span

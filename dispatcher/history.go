@@ -1,18 +1,10 @@
 package dispatcher
 
 import (
-	"context"
 	"slices"
 
 	"github.com/weir-project/weir/fsm"
 )
-
-// HistoryReader is a [SpanWriter] that can list what its run has written. It lets a changefeed continue after the control
-// plane was restored from a backup that is older than the source's retained log.
-type HistoryReader interface {
-	// History returns what the sink has recorded after a position. It is called after a claim and changes nothing.
-	History(ctx context.Context, after fsm.Position) (History, error)
-}
 
 // History is what a sink has recorded for one run of a changefeed.
 type History struct {

@@ -31,22 +31,6 @@ const (
 	ReasonSinkReplaced = "SINK_REPLACED"  // the sink is not the one that the changefeed's run has been writing to
 )
 
-// LossDetector is a [SpanWriter] that notices when its sink has gone back in time or has been replaced. Its Write and WriteDDL
-// must fail if the sink lacks one of the writer's earlier writes, or the schema change at [Batch.SchemaChange]. That error must
-// not be a [StopError], so that the dispatcher claims again and replays what was lost.
-//
-// A sink is identified by the claim of the changefeed's trigger. The database in which the trigger has first claimed is the
-// sink of that run, and is said to have the run's identity.
-type LossDetector interface {
-	// Resume replaces Claim. If the sink lacks positions of want, it returns and keeps the sink's own position. It fails with
-	// [ReasonSinkReplaced] if the sink must have the run's identity and does not, and with [ReasonSinkDiverged] if the sink is
-	// from before want.Origin.
-	Resume(ctx context.Context, token Token, want Acknowledged, allow func() error) (Resumed, error)
-	// Probe fails if the sink lacks a write since the last claim. It reports whether the sink has the run's identity, and
-	// changes nothing.
-	Probe(ctx context.Context) (identified bool, err error)
-}
-
 // Acknowledged is the part of the source's log that has been written for a span: the positions after Origin up to Position.
 // If both are equal, nothing has been written, and the span starts there.
 type Acknowledged struct{ Origin, Position fsm.Position }
@@ -88,14 +72,13 @@ func refillRemedy(changefeed string) string {
 // probeEvery is how often a dispatcher that has nothing to write checks its sink.
 const probeEvery = 3 * time.Second
 
-// lossWatch tells a claim what the sink must have, and knows whether the worker is replaying. Without a [LossDetector] it only compares
+// lossWatch tells a claim what the sink must have, and knows whether the worker is replaying. Without a [ReplicaWriter] it only compares
 // the results of claims.
 type lossWatch struct {
 	*assignment
 	sink  *sinkConn
 	batch *batcher
 
-	detector   LossDetector
 	timer      clock.Timer
 	wrote      bool // since the timer last fired
 	identified bool
@@ -123,9 +106,9 @@ func (l *lossWatch) trustIfReplayed() {
 // claim makes the sink call of a claim.
 func (l *lossWatch) claim(ctx context.Context, token Token, allow func() error) (Resumed, error) {
 	work := l.work
-	if l.detector == nil {
+	if l.sink.replica == nil {
 		resume, err := l.sink.writer.Claim(ctx, token, work.Start, allow)
-		// Without a detector, a loss shows only if a later claim of this worker returns less than the sink had confirmed. A
+		// Without Resume, a loss shows only if a later claim of this worker returns less than the sink had confirmed. A
 		// position below the worker's is not enough, because the sink learns of a passed barrier only with the next write.
 		lost := l.batch.prefetch != nil && resume.Less(l.Position()) && resume.Less(l.batch.sinkPos)
 		return Resumed{Position: resume, Lost: lost}, err
@@ -135,5 +118,5 @@ func (l *lossWatch) claim(ctx context.Context, token Token, allow func() error) 
 	if work.Written {
 		want.Origin = work.Origin
 	}
-	return l.detector.Resume(ctx, token, want, allow)
+	return l.sink.replica.Resume(ctx, token, want, allow)
 }

@@ -11,7 +11,7 @@ type RawPage struct {
 	// Text is valid UTF-8 with one line for each of Rows rows, and is never empty. All rows lie within the page's gap. Booleans
 	// are spelled true and false, and bytes are in the hex format of bytea.
 	Text []byte
-	// Binary replaces Text if a [BinaryPageWriter] has asked for it. It has the rows in COPY's binary format, without the header and
+	// Binary replaces Text if a [RawPageWriter] has asked for it. It has the rows in COPY's binary format, without the header and
 	// the trailer.
 	Binary []byte
 	Rows   int
@@ -25,22 +25,15 @@ type RawPage struct {
 type RawPageReader interface {
 	// AllowRawPages is called before the first Next. The reader may still deliver any page as changes.
 	AllowRawPages()
-}
-
-// RawPageWriter is a [CopyTracker] that may accept [Batch.Raw].
-type RawPageWriter interface {
-	// AcceptsRawPages reports whether Write does. It must then store exactly what it would for the decoded rows.
-	AcceptsRawPages() bool
-}
-
-// BinaryPageReader is a [RawPageReader] that can also deliver [RawPage.Binary].
-type BinaryPageReader interface {
-	// AllowBinaryPages is called before the first Next. The reader may deliver a binary page whenever wanted has returned true.
+	// AllowBinaryPages is called after it. The reader may deliver a [RawPage.Binary] whenever wanted has returned true.
 	AllowBinaryPages(wanted func() bool)
 }
 
-// BinaryPageWriter is a [RawPageWriter] that may accept [RawPage.Binary].
-type BinaryPageWriter interface {
+// RawPageWriter is a [ReplicaWriter] that may accept [Batch.Raw]. It is separate, so that a wrapper that embeds a ReplicaWriter gets
+// no rows that bypass it.
+type RawPageWriter interface {
+	// AcceptsRawPages reports whether Write does. It must then store exactly what it would for the decoded rows.
+	AcceptsRawPages() bool
 	// WantsBinaryPages reports whether the writer expects that it could load a binary page now. It is called concurrently with the
 	// other methods. It must return false after a Write has failed with [ErrBinaryPage].
 	WantsBinaryPages() bool
@@ -65,9 +58,5 @@ func (c *spanCopy) negotiateRawPages(reader Reader) {
 		return
 	}
 	from.AllowRawPages()
-	binaryFrom, reads := reader.(BinaryPageReader)
-	binaryTo, writes := c.tracker.(BinaryPageWriter)
-	if reads && writes {
-		binaryFrom.AllowBinaryPages(binaryTo.WantsBinaryPages)
-	}
+	from.AllowBinaryPages(to.WantsBinaryPages)
 }

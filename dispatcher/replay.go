@@ -55,12 +55,11 @@ func tableBehind(work *fsm.Work, written fsm.Position, cause string) error {
 
 // readHistory returns an empty history for a sink that keeps none.
 func (k *sinkConn) readHistory(ctx context.Context, after fsm.Position) (History, *exitStatus) {
-	sink, ok := k.writer.(HistoryReader)
-	if !ok {
+	if k.replica == nil {
 		return History{}, nil
 	}
 	for {
-		history, err := sink.History(ctx, after)
+		history, err := k.replica.History(ctx, after)
 		if err == nil {
 			return history, nil
 		}

@@ -36,7 +36,7 @@ type SinkSpec struct {
 	Trigger bool
 	// Session is the node name and incarnation. It is stored in fence rows for diagnostics.
 	Session string
-	// TrackCopies is set if the source can copy a table at any position, and the sink supports that; see [CopyTracker].
+	// TrackCopies is set if the source can copy a table at any position, and the sink supports that; see [ReplicaWriter].
 	TrackCopies bool
 	// SyncPoints is set if the changefeed has sync points.
 	SyncPoints bool
@@ -65,7 +65,7 @@ type SinkProperties struct {
 	// MaxWriteMS is the maximum time in milliseconds from a write's lease check to its effect. It is required for unfenced
 	// sinks and ignored otherwise.
 	MaxWriteMS uint32
-	// TracksCopies is true if the sink's writers implement [CopyTracker]. With any other sink, the changefeed fails where a
+	// TracksCopies is true if the sink's writers implement [ReplicaWriter]. With any other sink, the changefeed fails where a
 	// table would have to be skipped or copied again.
 	TracksCopies bool
 	// ResumesBarriers is true if WriteDDL can always be repeated by another writer: it finds an interrupted call either
@@ -77,20 +77,20 @@ type SinkProperties struct {
 // Batch is the unit that Write commits: whole transactions of one span, in order.
 type Batch struct {
 	Changes []Change
-	// More, unless nil, follows Changes. Only a [CopyTracker] receives it.
+	// More, unless nil, follows Changes. It needs [SinkSpec.TrackCopies].
 	More ChangeStream
 	// Raw, unless nil, follows Changes, and comes with Copy. Only a [RawPageWriter] receives it.
 	Raw *RawPage
-	// Copy, unless nil, is stored in the same transaction as the rows. Only a [CopyTracker] receives it.
+	// Copy, unless nil, is stored in the same transaction as the rows. It needs [SinkSpec.TrackCopies].
 	Copy *CopyProgress
 	// Cursor is opaque text that says how far a copy has come. A [CopyResumer] stores it in the same transaction as the rows.
 	Cursor string
 	// Resume is the span's position after the batch. The sink stores it in the same transaction as the rows.
 	Resume fsm.Position
 	// SchemaChange, unless zero, is the position of a schema change that the span has passed since its last write. A
-	// [LossDetector] rejects the batch if the sink has no record of it.
+	// [ReplicaWriter] rejects the batch if the sink has no record of it.
 	SchemaChange fsm.Position
-	// EnumLabels, unless nil, queries the source; see [EnumReader]. A sink that calls it must return or wrap its error.
+	// EnumLabels, unless nil, queries the source; see [TableReader]. A sink that calls it must return or wrap its error.
 	EnumLabels func() (map[string][]string, error)
 }
 
@@ -103,10 +103,10 @@ type DDL struct {
 	Change    schema.Change
 	Statement string
 	// Tables lists the affected tables that the changefeed replicates, for sinks that must inspect each one after a
-	// partially applied attempt. A sink must not infer the effect of the change from it. For a sync point, only a
-	// [CopyTracker] receives it.
+	// partially applied attempt. A sink must not infer the effect of the change from it. For a sync point, it needs
+	// [SinkSpec.TrackCopies].
 	Tables []TableName
-	// Spec is the barrier of a schema change, for a [HistoryReader] to store with the record.
+	// Spec is the barrier of a schema change, for a [ReplicaWriter] to store with the record.
 	Spec fsm.BarrierSpec
 	// CommitTimeMS is that of a schema change's [Transaction].
 	CommitTimeMS int64

@@ -18,6 +18,8 @@ type sinkConn struct {
 	margin          time.Duration // maximum write time of an unfenced sink; 0 for a fenced one
 	resumesBarriers bool          // see SinkProperties.ResumesBarriers
 
+	replica ReplicaWriter // the writer, if it is one
+
 	claimed      uint64         // number of the latest claim
 	opening      uint64         // the gate's opening at that claim (see call.go); 0 forces a new claim
 	failures     int            // consecutive sink errors

@@ -54,7 +54,7 @@ func (r *replicator) skip(hard, soft context.Context, cause *StopError) *exitSta
 	if _, copying := r.activity.copyTime(r.node.elapsed()); !copying || cause.Reason == ReasonCopyNeeded {
 		// Request the copy before recording the gap. A crash in between then causes a second request, which is harmless. In the
 		// other order, the span would wait forever for a copy that was never requested.
-		if source, ok := r.batch.prefetch.reader.(CopyRequester); ok {
+		if source, ok := r.batch.prefetch.reader.(TableReader); ok {
 			requested, err := source.RequestCopy(soft, cause)
 			if err != nil {
 				return r.sourceEnded(hard, soft, err)

@@ -40,7 +40,7 @@ type SourceSpec struct {
 	Lease Lease
 	// Tracked is set if [CopySource.TracksCopies] returned true.
 	Tracked *Tracked
-	// Timeline is the result of [TimelineSource.Timeline], if that was called. The reader must read no other timeline.
+	// Timeline is the result of [CopySource.Timeline], if that was called. The reader must read no other timeline.
 	Timeline Timeline
 	// Money, unless nil, says how the sink stores PostgreSQL's type money.
 	Money MoneyScaler

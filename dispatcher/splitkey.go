@@ -16,14 +16,6 @@ const (
 	maxSplitKey = 256
 )
 
-// SplitChecker is a [SpanWriter] that knows whether its table can have several spans. A table cannot if the sink treats two
-// keys as equal although their encodings differ, as a case-insensitive collation does. The two keys could then fall into
-// different spans, whose dispatchers would write the same row.
-type SplitChecker interface {
-	// CanSplit is called after a successful write. If it returns false, the span is not split automatically.
-	CanSplit() bool
-}
-
 // splitFinder looks for a key that divides a span's writes evenly, which the scheduler needs to split a busy span.
 //
 // It works in rounds. Each round takes a random sample of the written keys, and the sample's median becomes the candidate. The
@@ -42,9 +34,9 @@ type splitFinder struct {
 	rows, below uint64 // rows of the round, and those below candidate
 }
 
-// observeWrite is observe, unless the writer rules out a split.
-func (f *splitFinder) observeWrite(writer SpanWriter, now time.Duration, changes []Change) {
-	if checker, ok := writer.(SplitChecker); ok && !checker.CanSplit() {
+// observeWrite is observe, unless the writer rules out a split. replica is nil for any other writer.
+func (f *splitFinder) observeWrite(replica ReplicaWriter, now time.Duration, changes []Change) {
+	if replica != nil && !replica.CanSplit() {
 		f.accepted.Store(nil)
 		return
 	}

@@ -39,7 +39,7 @@ func TestSplitKeyDividesRecentWrites(t *testing.T) {
 }
 
 type checkedWriter struct {
-	SpanWriter
+	ReplicaWriter
 	canSplit bool
 }
 

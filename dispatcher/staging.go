@@ -32,25 +32,10 @@ type Staging struct {
 	ReadUpTo uint64
 }
 
-// CopyStager is a [CopyTracker] that can keep a table's old rows readable while the table is copied again.
-type CopyStager interface {
-	// StageCopies enables that. It is called before the first claim, and only if the source is a [SwapRequester].
-	StageCopies()
-	// ReadyToSwap returns nothing unless all gaps of the writer's table are filled. It then returns that table, and any others
-	// that have to be swapped at the same barrier.
-	ReadyToSwap(ctx context.Context) ([]TableName, error)
-}
-
-// SwapRequester is a [CopySource] that can end a staged copy.
-type SwapRequester interface {
-	// RequestSwap appends a migration to the log that has each table's current definition, and changes nothing.
-	RequestSwap(ctx context.Context, spec SourceSpec, tables []TableName) error
-}
-
 // stagedCopy is what a worker knows about a staged copy of its table.
 type stagedCopy struct {
-	sink   CopyStager // nil if copies are not staged
-	source SwapRequester
+	sink   ReplicaWriter // nil if copies are not staged
+	source CopySource
 
 	active    bool        // the span's rows go to a staging table
 	due       bool        // the sink is to be asked before the next batch
@@ -71,13 +56,11 @@ func (s *stagedCopy) recheck(timers clock.Timers) <-chan time.Time {
 	return s.timer.C()
 }
 
-// negotiateStaging enables staged copies if both ends support them.
+// negotiateStaging enables staged copies if the sink stores gaps.
 func (c *spanCopy) negotiateStaging(source Source) {
-	from, requests := source.(SwapRequester)
-	to, stages := c.tracker.(CopyStager)
-	if requests && stages {
-		to.StageCopies()
-		c.staging = stagedCopy{sink: to, source: from, timer: c.staging.timer}
+	if from, ok := source.(CopySource); ok && c.tracker != nil {
+		c.tracker.StageCopies()
+		c.staging = stagedCopy{sink: c.tracker, source: from, timer: c.staging.timer}
 	}
 }
 

@@ -36,11 +36,8 @@ type stallCause struct {
 }
 
 func holdOf(r HoldReporter) (s stallCause) {
-	switch r := r.(type) {
-	case HoldExplainer:
+	if r != nil {
 		s.reason, s.parts, s.age = r.ExplainHold()
-	case HoldReporter:
-		s.reason, s.parts.Summary, s.age = r.Hold()
 	}
 	if s.reason != "" {
 		s.parts = s.parts.Fit()

@@ -44,8 +44,8 @@ func TestALockTimeoutIsRetriedInPlace(t *testing.T) {
 
 type fixedHold stallCause
 
-func (h fixedHold) Hold() (reason, detail string, age time.Duration) {
-	return h.reason, h.parts.Summary, h.age
+func (h fixedHold) ExplainHold() (reason string, parts advice.Message, age time.Duration) {
+	return h.reason, h.parts, h.age
 }
 
 func TestTheSinkExplainsALongCall(t *testing.T) {

@@ -179,16 +179,19 @@ func (w *worker) openSink(ctx context.Context) *exitStatus {
 		return stopped()
 	}
 	w.activity.openedSink(sw)
-	if tracker, ok := sw.(CopyTracker); track && ok {
-		w.copy.tracker = tracker
+	w.sink.replica, err = asReplica(sw, track)
+	if err != nil {
+		return exitStatusOf(err, ReasonSink)
+	}
+	if track {
+		w.copy.tracker = w.sink.replica
 	}
 	if w.copy.plain {
 		w.copy.resumer, _ = sw.(CopyResumer)
 	}
 	w.copy.negotiateStaging(source)
-	w.loss.detector, _ = sw.(LossDetector)
-	w.batch.checksReplays = w.loss.detector != nil
-	return w.source.openTimeline(ctx, source, sw)
+	w.batch.checksReplays = w.sink.replica != nil
+	return w.source.openTimeline(ctx, source)
 }
 
 // exitStatusOf maps an error to an exit status. reason is the default for errors without their own code.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
 )
 
@@ -42,13 +43,42 @@ type (
 
 func (trackingSource) TracksCopies(context.Context, SourceSpec) (bool, error) { return true, nil }
 
+func (trackingSource) RequestSwap(context.Context, SourceSpec, []TableName) error { return nil }
+func (trackingSource) Timeline(context.Context, SourceSpec) (Timeline, error)     { return nil, nil }
+
 func (s trackingSink) Open(ctx context.Context, spec SinkSpec) (SpanWriter, error) {
 	s.opened <- spec
 	w, err := s.fakeSink.Open(ctx, spec)
 	return trackingWriter{w}, err
 }
 
-func (trackingWriter) Gaps(context.Context) ([]Gap, error) { return nil, nil }
+func (trackingWriter) Gaps(context.Context) ([]Gap, error)                    { return nil, nil }
+func (trackingWriter) KeepTimeline(Timeline)                                  {}
+func (trackingWriter) StageCopies()                                           {}
+func (trackingWriter) CanSplit() bool                                         { return true }
+func (trackingWriter) Probe(context.Context) (bool, error)                    { return true, nil }
+func (trackingWriter) ReadyToSwap(context.Context) ([]TableName, error)       { return nil, nil }
+func (trackingWriter) History(context.Context, fsm.Position) (History, error) { return History{}, nil }
+
+func (trackingWriter) ExplainHold() (reason string, parts session.Explanation, age time.Duration) {
+	return "", parts, 0
+}
+
+func (w trackingWriter) Resume(ctx context.Context, token Token, want Acknowledged, allow func() error) (Resumed, error) {
+	at, err := w.Claim(ctx, token, want.Position, allow)
+	return Resumed{Position: at, Identified: true}, err
+}
+
+type splitRefuser struct{ SpanWriter }
+
+func (splitRefuser) CanSplit() bool { return false }
+
+func TestAPartOfAReplicaWriterIsRejected(t *testing.T) {
+	_, err := asReplica(splitRefuser{}, false)
+	require.ErrorContains(t, err, "only a part of dispatcher.ReplicaWriter")
+	_, err = asReplica(struct{ SpanWriter }{}, true)
+	require.ErrorContains(t, err, "clear SinkProperties.TracksCopies")
+}
 
 // The sink needs both to leave out a sync point at which a table is inconsistent.
 func TestASinkThatTracksCopiesLearnsOfSyncPointsAndTheirTables(t *testing.T) {

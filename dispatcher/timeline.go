@@ -22,40 +22,18 @@ type Timeline interface {
 	Mark() string
 }
 
-// TimelineSource is a [Source] that can follow a failover.
-type TimelineSource interface {
-	// Timeline returns the current timeline, or nil if the changefeed cannot follow a failover. It is called before the claim,
-	// and only if the writer is a [TimelineKeeper]. All readers of the placement get the result in [SourceSpec.Timeline].
-	Timeline(ctx context.Context, spec SourceSpec) (Timeline, error)
-}
-
-// TimelineKeeper is a [SpanWriter] that stores a timeline's mark.
-type TimelineKeeper interface {
-	// KeepTimeline is called before the first claim. Each claim must then pass the marks that it replaces to Inherit. Each claim
-	// and write must store Mark atomically with its position, and must not call it before [Batch.More] has ended.
-	KeepTimeline(timeline Timeline)
-}
-
 // HoldReporter is a [Reader] that may hold back changes on purpose, or a [SpanWriter] that knows what its current call is
 // waiting for. A writer returns [ReasonSinkSlow] for a call that is queued behind others which make progress; that is no stall.
 type HoldReporter interface {
-	// Hold returns why and for how long it has been waiting, or an age of 0. It must not block, and is called concurrently
+	// ExplainHold returns why and for how long it has been waiting, or an age of 0. It must not block, and is called concurrently
 	// with the other methods, also after Close.
-	Hold() (reason, detail string, age time.Duration)
-}
-
-// HoldExplainer is a [HoldReporter] that also knows what an administrator should do about the wait.
-type HoldExplainer interface {
-	HoldReporter
-	// ExplainHold is called instead of Hold.
 	ExplainHold() (reason string, parts session.Explanation, age time.Duration)
 }
 
 // openTimeline binds the placement to the source's current timeline, if both the source and the sink support that.
-func (s *sourceConn) openTimeline(ctx context.Context, source Source, writer SpanWriter) *exitStatus {
-	forking, forks := source.(TimelineSource)
-	keeper, keeps := writer.(TimelineKeeper)
-	if !forks || !keeps {
+func (s *sourceConn) openTimeline(ctx context.Context, source Source) *exitStatus {
+	forking, forks := source.(CopySource)
+	if !forks || s.sink.replica == nil {
 		return nil
 	}
 	timeline, err := forking.Timeline(ctx, s.spec())
@@ -64,7 +42,7 @@ func (s *sourceConn) openTimeline(ctx context.Context, source Source, writer Spa
 	}
 	if timeline != nil {
 		s.timeline = timeline
-		keeper.KeepTimeline(timeline)
+		s.sink.replica.KeepTimeline(timeline)
 	}
 	return nil
 }

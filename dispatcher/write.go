@@ -34,7 +34,7 @@ func (r *replicator) loop(hard, soft context.Context) *exitStatus {
 	if end := r.claims.awaitIdentity(hard, soft); end != nil {
 		return end
 	}
-	if r.loss.detector != nil {
+	if r.sink.replica != nil {
 		r.loss.timer = r.node.cfg.Timers.NewTimer(probeEvery)
 		defer r.loss.timer.Stop()
 	}
@@ -203,7 +203,7 @@ func (r *replicator) markWritten(b Batch, streamed int) {
 	r.activity.accepted()
 	rows := uint64(len(b.Changes) + b.Raw.rowCount() + streamed)
 	r.node.countWrite(r.work.Changefeed, rows, uint64(streamed))
-	r.splits.observeWrite(r.sink.writer, r.node.elapsed(), b.Changes)
+	r.splits.observeWrite(r.sink.replica, r.node.elapsed(), b.Changes)
 	r.updateStatus(func(s *WorkerStatus) {
 		s.Position, s.LastError, s.Idle = at, "", false
 		s.Rows += rows

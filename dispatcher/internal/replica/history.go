@@ -18,9 +18,7 @@ import (
 // That works only if the sink is a later state of the same run. checkRestored rejects a claim otherwise. Both recognize the
 // fence rows from before the restore by their epochs, which belong to an earlier generation.
 
-var _ dispatcher.HistoryReader = (*Writer)(nil)
-
-// History implements [dispatcher.HistoryReader].
+// History implements [dispatcher.ReplicaWriter].
 func (w *Writer) History(ctx context.Context, after fsm.Position) (h dispatcher.History, err error) {
 	err = w.calls.read(ctx, func(ctx context.Context, tx sqltoken.Tx) (err error) {
 		h, err = w.claims.history(ctx, tx, after)

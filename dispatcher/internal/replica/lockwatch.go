@@ -234,13 +234,7 @@ func (l *Link) sessions() (sessions []Session) {
 	return sessions
 }
 
-// Hold implements [dispatcher.HoldReporter].
-func (w *Writer) Hold() (reason, detail string, age time.Duration) {
-	reason, parts, age := w.ExplainHold()
-	return reason, parts.Line(), age
-}
-
-// ExplainHold implements [dispatcher.HoldExplainer].
+// ExplainHold implements [dispatcher.HoldReporter].
 func (w *Writer) ExplainHold() (reason string, parts advice.Message, age time.Duration) {
 	if w.cfg.Hold != nil {
 		reason, parts, age = w.cfg.Hold()

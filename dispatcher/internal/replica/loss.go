@@ -29,8 +29,6 @@ import (
 // Between claims, package sqltoken makes each write conditional on the position that the writer last stored. An idle writer
 // calls Probe instead, and requireSchemaChange covers a lost barrier that another dispatcher wrote.
 
-var _ dispatcher.LossDetector = (*Writer)(nil)
-
 // lossCheck compares what the database has with what the span is known to have written.
 type lossCheck struct {
 	*fencedTable
@@ -39,7 +37,7 @@ type lossCheck struct {
 	lastRecorded uint64 // ts of the last schema change that WriteDDL has recorded
 }
 
-// Resume implements [dispatcher.LossDetector].
+// Resume implements [dispatcher.ReplicaWriter].
 func (w *Writer) Resume(
 	ctx context.Context, token dispatcher.Token, want dispatcher.Acknowledged, allow func() error,
 ) (r dispatcher.Resumed, err error) {
@@ -59,7 +57,7 @@ func (w *Writer) Resume(
 	return r, nil
 }
 
-// Probe implements [dispatcher.LossDetector].
+// Probe implements [dispatcher.ReplicaWriter].
 func (w *Writer) Probe(ctx context.Context) (identified bool, err error) {
 	err = w.calls.read(ctx, func(ctx context.Context, tx sqltoken.Tx) (err error) {
 		err = w.guard.Check(ctx, tx)

@@ -35,7 +35,7 @@ func (b *binaryPages) giveUp() {
 	b.wanted.Store(false)
 }
 
-// WantsBinaryPages implements [dispatcher.BinaryPageWriter].
+// WantsBinaryPages implements [dispatcher.RawPageWriter].
 func (w *Writer) WantsBinaryPages() bool { return w.batches.binary.wanted.Load() }
 
 // takesBinary reports whether binary rows with the columns of sample are safe for the table.

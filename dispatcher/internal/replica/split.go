@@ -53,7 +53,7 @@ func (tc *tableCheck) checkSplit(tbl *Layout, key []dispatcher.Column) error {
 	}
 }
 
-// CanSplit implements [dispatcher.SplitChecker].
+// CanSplit implements [dispatcher.ReplicaWriter].
 func (w *Writer) CanSplit() bool { return !w.checks.unsplittable.Load() }
 
 // CheckSplit returns a [dispatcher.StopError] if the table's replica, as it exists or would be created, cannot have several

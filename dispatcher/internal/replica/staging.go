@@ -30,8 +30,6 @@ import (
 // The first copy of a table with a unique constraint is staged too. Its pages come from different snapshots, so two of them can
 // have the same value although the source never did. The staging table has only the primary key.
 
-var _ dispatcher.CopyStager = (*Writer)(nil)
-
 // stagingName returns the unqualified name of the staging table for the replica of these gaps.
 func (s gapStore) stagingName() string { return ReservedPrefix + "copy_" + s.id()[:16] }
 
@@ -234,10 +232,10 @@ func (s gapStore) dropStaging(ctx context.Context, replica string) error {
 	return nil
 }
 
-// StageCopies implements [dispatcher.CopyStager].
+// StageCopies implements [dispatcher.ReplicaWriter].
 func (w *Writer) StageCopies() { w.stages = true }
 
-// ReadyToSwap implements [dispatcher.CopyStager].
+// ReadyToSwap implements [dispatcher.ReplicaWriter].
 func (w *Writer) ReadyToSwap(ctx context.Context) (tables []dispatcher.TableName, err error) {
 	err = w.calls.read(ctx, func(ctx context.Context, tx sqltoken.Tx) error {
 		group, err := w.cfg.Database.filledGroup(ctx, tx, &w.cfg.Spec, w.table, w.cfg.Spec.Table.Ref())

@@ -8,9 +8,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-var _ dispatcher.TimelineKeeper = (*Writer)(nil)
-
-// KeepTimeline implements [dispatcher.TimelineKeeper]. The mark is stored in the span's fence row.
+// KeepTimeline implements [dispatcher.ReplicaWriter]. The mark is stored in the span's fence row.
 func (w *Writer) KeepTimeline(timeline dispatcher.Timeline) {
 	w.marker = timelineMarker{Timeline: timeline, writer: w}
 	w.guard.SetMarker(w.marker)

@@ -27,7 +27,7 @@ import (
 //  4. In the first claim, claimGaps releases all other fence rows of the table, which are from before the copy, and stores
 //     the gap. In any other claim, it splits the existing gaps at the span's bounds.
 
-var _ dispatcher.CopyTracker = (*Writer)(nil)
+var _ dispatcher.ReplicaWriter = (*Writer)(nil)
 
 // unusableName returns the name under which a table is fenced if the sink cannot use its real name. Such a table is
 // skipped, but its dispatcher still needs a fence row in which to store its position.
@@ -50,7 +50,7 @@ func (ft *fencedTable) gaps(tx sqltoken.Tx) gapStore {
 	return ft.cfg.Database.gaps(tx, &ft.cfg.Spec, ft.cfg.Spec.Table.Ref())
 }
 
-// Gaps implements [dispatcher.CopyTracker].
+// Gaps implements [dispatcher.ReplicaWriter].
 func (w *Writer) Gaps(ctx context.Context) (gaps []dispatcher.Gap, err error) {
 	switch {
 	case !w.tracksGaps():

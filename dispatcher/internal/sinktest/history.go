@@ -12,7 +12,7 @@ import (
 
 func (f *Feed) history(after fsm.Position) dispatcher.History {
 	f.t.Helper()
-	reader, ok := f.Trigger.(dispatcher.HistoryReader)
+	reader, ok := f.Trigger.(dispatcher.ReplicaWriter)
 	require.True(f.t, ok)
 	h, err := reader.History(f.t.Context(), after)
 	require.NoError(f.t, err)

@@ -34,12 +34,12 @@ func BlockedSchemaChange(t *testing.T, f *Tracked, unlock func(text string)) {
 	reporter, ok := f.trigger.(dispatcher.HoldReporter)
 	require.True(t, ok)
 	require.Eventually(t, func() bool {
-		reason, _, _ := reporter.Hold()
+		reason, _, _ := reporter.ExplainHold()
 		return reason == replica.ReasonBusy
 	}, 10*time.Second, 10*time.Millisecond)
-	_, text, _ := reporter.Hold()
-	unlock(text)
+	_, parts, _ := reporter.ExplainHold()
+	unlock(parts.Line())
 	require.NoError(t, <-result)
-	reason, _, _ := reporter.Hold()
+	reason, _, _ := reporter.ExplainHold()
 	require.Empty(t, reason)
 }

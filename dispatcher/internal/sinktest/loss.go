@@ -20,8 +20,8 @@ func (p *Fixture) saveFence(t *testing.T) (goBack func()) {
 	}
 }
 
-func detectorOf(t *testing.T, w dispatcher.SpanWriter) dispatcher.LossDetector {
-	detector, ok := w.(dispatcher.LossDetector)
+func detectorOf(t *testing.T, w dispatcher.SpanWriter) dispatcher.ReplicaWriter {
+	detector, ok := w.(dispatcher.ReplicaWriter)
 	require.True(t, ok)
 	return detector
 }

@@ -22,9 +22,9 @@ func NewStaging(t *testing.T, p *Fixture) *Tracked {
 	return f
 }
 
-func stagerOf(t *testing.T, w dispatcher.SpanWriter) dispatcher.CopyStager {
+func stagerOf(t *testing.T, w dispatcher.SpanWriter) dispatcher.ReplicaWriter {
 	t.Helper()
-	stager, ok := w.(dispatcher.CopyStager)
+	stager, ok := w.(dispatcher.ReplicaWriter)
 	require.True(t, ok)
 	return stager
 }
@@ -164,7 +164,7 @@ func uniqueConstraints(t *testing.T, p *Fixture) {
 		require.Empty(t, Gaps(t, w))
 
 		require.NoError(t, f.stream(w, put(2, 0), put(1, 2), put(2, 1), put(3, 0)))
-		checker, _ := w.(dispatcher.SplitChecker)
+		checker, _ := w.(dispatcher.ReplicaWriter)
 		require.False(t, checker.CanSplit())
 		require.Equal(t, replica.ReasonMismatch, Stop(t, f.stream(w, put(4, 1))).Reason)
 

@@ -39,7 +39,7 @@ func (f *Tracked) claim(x Target, start fsm.Position) dispatcher.SpanWriter {
 	if f.stages {
 		stagerOf(f.t, w).StageCopies()
 	}
-	if keeper, ok := w.(dispatcher.TimelineKeeper); ok && f.timeline != nil {
+	if keeper, ok := w.(dispatcher.ReplicaWriter); ok && f.timeline != nil {
 		keeper.KeepTimeline(f.timeline)
 	}
 	f.epoch++
@@ -114,7 +114,7 @@ func (f *Tracked) apply(ddl dispatcher.DDL) {
 // Gaps returns a writer's gaps.
 func Gaps(t *testing.T, w dispatcher.SpanWriter) []dispatcher.Gap {
 	t.Helper()
-	tracker, ok := w.(dispatcher.CopyTracker)
+	tracker, ok := w.(dispatcher.ReplicaWriter)
 	require.True(t, ok)
 	gaps, err := tracker.Gaps(t.Context())
 	require.NoError(t, err)

@@ -122,7 +122,7 @@ func lockAndRead(ctx context.Context, conn *pgconn.PgConn, name fsm.TableRef) (*
 	return readTable(ctx, conn, name)
 }
 
-// RequestSwap implements [dispatcher.SwapRequester]. A request without a copy mode becomes a step that changes nothing.
+// RequestSwap implements [dispatcher.CopySource]. A request without a copy mode becomes a step that changes nothing.
 func (s *Source) RequestSwap(ctx context.Context, spec dispatcher.SourceSpec, tables []dispatcher.TableName) error {
 	loc, err := parseURI(spec.URI)
 	if err != nil {

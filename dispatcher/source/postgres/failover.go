@@ -76,9 +76,7 @@ type placementTimeline struct {
 	end  uint64
 }
 
-var _ dispatcher.TimelineSource = (*Source)(nil)
-
-// Timeline implements [dispatcher.TimelineSource]. It returns nil if the changefeed has no publication.
+// Timeline implements [dispatcher.CopySource]. It returns nil if the changefeed has no publication.
 func (s *Source) Timeline(ctx context.Context, spec dispatcher.SourceSpec) (dispatcher.Timeline, error) {
 	loc, err := s.locate(&spec)
 	if err != nil {

@@ -36,7 +36,7 @@ func (r *testReader) requireHeld(flushed uint64, release func()) {
 			done <- err
 		}()
 		for ; len(done) == 0; time.Sleep(5 * time.Millisecond) {
-			if _, _, age := r.Reader.(dispatcher.HoldReporter).Hold(); age > 20*time.Millisecond {
+			if _, _, age := r.Reader.(dispatcher.HoldReporter).ExplainHold(); age > 20*time.Millisecond {
 				held = true
 				release()
 			}

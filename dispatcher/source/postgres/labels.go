@@ -8,13 +8,10 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/internal/pgtype"
 )
 
-var _ dispatcher.EnumReader = (*trackedReader)(nil)
-
-// EnumLabels implements [dispatcher.EnumReader]. PostgreSQL stores no value with a new label before that label is committed, so
+// EnumLabels implements [dispatcher.TableReader]. PostgreSQL stores no value with a new label before that label is committed, so
 // the catalog has the labels of all delivered rows. The exception is a label, column or table that has been renamed or dropped
 // since. The sink then skips the table, and the barrier of that change starts a new copy.
 func (r *trackedReader) EnumLabels(ctx context.Context) (map[string][]string, error) {

@@ -188,9 +188,8 @@ func (s *Source) Open(ctx context.Context, spec dispatcher.SourceSpec) (r dispat
 func (l *location) needsTracking() error {
 	return &dispatcher.StopError{
 		Reason: ReasonNeedsPgoutput, MayHeal: true,
-		Text: fmt.Sprintf("%s: the changefeed reads pgoutput, and its reader was opened without SourceSpec.Tracked", l.describe()),
-		NextStep: "a program that wraps the source must forward TracksCopies, and one that wraps a sink's writer must forward Gaps " +
-			"or clear SinkProperties.TracksCopies",
+		Text:     fmt.Sprintf("%s: the changefeed reads pgoutput, and its reader was opened without SourceSpec.Tracked", l.describe()),
+		NextStep: "set it, or let a wrapper of the source implement dispatcher.CopySource",
 	}
 }
 

@@ -121,13 +121,7 @@ func (g *standbyGate) describeWait() advice.Message {
 		Next("start that standby, or remove the slot from synchronized_standby_slots at the source's primary and reload its configuration")
 }
 
-// Hold implements [dispatcher.HoldReporter].
-func (r *trackedReader) Hold() (reason, detail string, age time.Duration) {
-	reason, parts, age := r.ExplainHold()
-	return reason, parts.Line(), age
-}
-
-// ExplainHold implements [dispatcher.HoldExplainer].
+// ExplainHold implements [dispatcher.HoldReporter].
 func (r *trackedReader) ExplainHold() (reason string, parts advice.Message, age time.Duration) {
 	since := r.access.wait.Load()
 	if since == nil {

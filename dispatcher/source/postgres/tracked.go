@@ -18,7 +18,7 @@ import (
 
 // pgoutput sends one sequence of messages for all tables of a changefeed. A dispatcher needs the transactions of just one
 // span, with each schema change of its table as a barrier between the right rows. trackedReader does this conversion. It is
-// called tracked because its sink records which key ranges are incomplete (see [dispatcher.CopyTracker]), so it can copy a
+// called tracked because its sink records which key ranges are incomplete (see [dispatcher.ReplicaWriter]), so it can copy a
 // span in pages, and can skip a table without stopping the changefeed.
 //
 // When it opens, the span's gaps select one of three modes:
@@ -94,8 +94,8 @@ type trackedReader struct {
 }
 
 var (
-	_ dispatcher.Releaser      = (*trackedReader)(nil)
-	_ dispatcher.CopyRequester = (*trackedReader)(nil)
+	_ dispatcher.Releaser    = (*trackedReader)(nil)
+	_ dispatcher.TableReader = (*trackedReader)(nil)
 )
 
 // progressEvery is the number of consecutive transactions without changes for the span after which progress is delivered.
@@ -518,14 +518,14 @@ func (r *trackedReader) AllowRawPages() {
 	}
 }
 
-// AllowBinaryPages implements [dispatcher.BinaryPageReader].
+// AllowBinaryPages implements [dispatcher.RawPageReader].
 func (r *trackedReader) AllowBinaryPages(wanted func() bool) {
 	if r.copy != nil {
 		r.copy.wantsBinary = wanted
 	}
 }
 
-// RequestCopy implements [dispatcher.CopyRequester]. It requests a copy for [dispatcher.ReasonCopyNeeded]. For
+// RequestCopy implements [dispatcher.TableReader]. It requests a copy for [dispatcher.ReasonCopyNeeded]. For
 // SCHEMA_MISMATCH it does so only with ddl=recopy, because the copy would alter a sink table that the user may have
 // created.
 func (r *trackedReader) RequestCopy(ctx context.Context, cause *dispatcher.StopError) (bool, error) {
