@@ -85,6 +85,7 @@ func TestApplyRejectsAFileThatItCouldMisread(t *testing.T) {
 			"name: g\nshards:\n- a,\n- b\n":       `:3: "a," looks like a part of a list`,
 			"name: g\nshards: [a, “b”]\n":         ":2: “b” has typographic quotes",
 			"name: g\nshards: [a, \u200bb]\n":     ":2: this line has the invisible character U+200B",
+			"count: 1\nname: a b\n":               `:2: group "a b"`,
 			"name: g\ncount: 064\n":               `:2: count: "064" is not a decimal integer`,
 			"name: g\nmax_failing_shards: 0.1\n":  `"0.1" is not a decimal integer`,
 			"name: g\nauto_resize: {max: 1.024}":  `"1.024" is not a decimal integer`,

@@ -14,7 +14,6 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
 	"github.com/weir-project/weir/cmd/weir/internal/configfile"
-	"github.com/weir-project/weir/fsm"
 )
 
 // definition is the file that weir group apply reads, and weir group get --export prints. A setting that it omits has its default.
@@ -39,11 +38,9 @@ type autoResize struct {
 }
 
 func (d *definition) check() error {
-	switch err := fsm.CheckGroupName(d.Name); {
+	switch {
 	case d.Name == "":
 		return call.Usage("the file names no group").Next("add the key name")
-	case err != nil:
-		return call.Usage("group %q: %v", d.Name, err)
 	case d.Count > 0 && d.Shards != nil:
 		return call.Usage("the file has both count and shards").Next("keep one: a group has either a count or named shards")
 	case d.Count == 0 && d.AutoResize != nil:

@@ -47,7 +47,7 @@ func (d *definition) read(f configfile.Field) (err error) {
 	}
 	switch f.Name {
 	case "name":
-		d.Name, err = f.Text()
+		d.Name, err = groupName(f)
 	case "count":
 		d.Count, err = f.Number()
 	case "auto_resize":
@@ -74,6 +74,17 @@ func (d *definition) read(f configfile.Field) (err error) {
 		err = unknownKey(f, definitionKeys...)
 	}
 	return err
+}
+
+func groupName(f configfile.Field) (string, error) {
+	name, err := f.Text()
+	if err != nil {
+		return "", err
+	}
+	if err := fsm.CheckGroupName(name); err != nil {
+		return "", configfile.ErrorAt(f.Line, "group %q: %v", name, err)
+	}
+	return name, nil
 }
 
 func (a *autoResize) read(f configfile.Field) (err error) {
