@@ -169,11 +169,7 @@ func (r *replicator) write(hard, soft context.Context) *exitStatus {
 			func(ctx context.Context, a *attempt) error {
 				batch.More = r.batch.last().stream(ctx, &streamed)
 				batch.EnumLabels = r.batch.enumLabels(ctx)
-				taken, err := r.copy.forSink(batch)
-				if err != nil {
-					return err
-				}
-				return r.sink.writer.Write(ctx, taken, a.allow)
+				return r.send(ctx, batch, a.allow)
 			})
 		if c.result == resultDone {
 			r.markWritten(batch, streamed)
@@ -190,6 +186,15 @@ func (r *replicator) write(hard, soft context.Context) *exitStatus {
 		}
 	}
 	return nil
+}
+
+// send gives the batch to the writer, in the form that the writer takes.
+func (r *replicator) send(ctx context.Context, b Batch, allow func() error) error {
+	b, err := r.copy.forSink(b)
+	if err != nil {
+		return err
+	}
+	return r.sink.writer.Write(ctx, b, allow)
 }
 
 func (r *replicator) markWritten(b Batch, streamed int) {

@@ -210,14 +210,18 @@ func (t *cellTable) apply(c *dispatcher.Change) {
 		t.Rows[key] = map[string]any{}
 	}
 	for _, column := range c.Columns { // an update may omit unchanged columns
-		var cell any = column.Value.Text
-		if column.Value.Kind == dispatcher.KindNull {
-			cell = nil
-		} else if column.Value.Kind == dispatcher.KindBytes {
-			cell = []byte(column.Value.Text)
-		}
-		t.Rows[key][column.Name] = cell
+		t.Rows[key][column.Name] = cell(column.Value)
 	}
+}
+
+func cell(v dispatcher.Value) any {
+	if v.Kind == dispatcher.KindBytes {
+		return []byte(v.Text) // as a string, JSON would damage them
+	}
+	if v.Kind == dispatcher.KindNull {
+		return nil
+	}
+	return v.Text
 }
 
 var _ dispatcher.CopyResumer = (*cellWriter)(nil)
