@@ -1,7 +1,6 @@
 package show
 
 import (
-
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/commandtext"
 )
