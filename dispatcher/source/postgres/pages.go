@@ -92,13 +92,8 @@ func (c *pagedCopy) prepare(ctx context.Context) error {
 	var open string
 	err := c.access.query(ctx, "check", c.at, func(conn *pgconn.PgConn, now *liveTable) (err error) {
 		t = now
-		if cmp.Or(t.checkPublished(), t.checkRowSecurity()) != nil {
-			return skipAt(cmp.Or(t.checkPublished(), t.checkRowSecurity()))
-		}
-		if !t.published { // so no table stops that is being replicated
-			if err := refuseUndetected(ctx, conn, &t.table); err != nil {
-				return err
-			}
+		if err := checkBeforeCopy(ctx, conn, t); err != nil {
+			return err
 		}
 		c.definition, err = readDefinition(ctx, conn, &t.table)
 		if err == nil {
@@ -130,6 +125,17 @@ func (c *pagedCopy) prepare(ctx context.Context) error {
 		c.table = &t.table
 	}
 	return err
+}
+
+// checkBeforeCopy returns the error that skips a table which cannot be copied, or must not join.
+func checkBeforeCopy(ctx context.Context, conn *pgconn.PgConn, t *liveTable) error {
+	if p := cmp.Or(t.checkPublished(), t.checkRowSecurity()); p != nil {
+		return skipAt(p)
+	}
+	if t.published { // a table that is being replicated goes on
+		return nil
+	}
+	return refuseUndetected(ctx, conn, &t.table)
 }
 
 // firstLimit returns the number of rows for the first page of a copy.

@@ -175,7 +175,7 @@ func serverVersion(conn *pgconn.PgConn) int {
 
 // writePublication creates the publication if necessary, and writes its note for the server's current history.
 func writePublication(ctx context.Context, conn *pgconn.PgConn, name string, format int, from uint64) error {
-	server, err := identify(ctx, conn)
+	first, err := readIncarnation(ctx, conn)
 	if err != nil {
 		return err
 	}
@@ -185,10 +185,6 @@ func writePublication(ctx context.Context, conn *pgconn.PgConn, name string, for
 			return err
 		}
 		if len(old.Incarnations) == 0 {
-			first, err := readIncarnation(ctx, conn, server)
-			if err != nil {
-				return err
-			}
 			old.Incarnations = incarnations{first}
 		}
 		now, err := singleRow(queryParams(ctx, conn,

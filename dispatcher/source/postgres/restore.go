@@ -69,7 +69,11 @@ const statsResetQuery = `SELECT (extract(epoch FROM least(b.stats_reset, a.stats
 	FROM pg_stat_bgwriter b, pg_stat_archiver a`
 
 // readIncarnation returns the server's incarnation without its history.
-func readIncarnation(ctx context.Context, conn *pgconn.PgConn, server serverIdentity) (incarnation, error) {
+func readIncarnation(ctx context.Context, conn *pgconn.PgConn) (incarnation, error) {
+	server, err := identify(ctx, conn)
+	if err != nil {
+		return incarnation{}, err
+	}
 	row, err := singleRow(queryPrepared(ctx, conn, statsResetQuery))
 	if err != nil {
 		return incarnation{}, err
@@ -143,7 +147,7 @@ func recordIncarnation(ctx context.Context, conn *pgconn.PgConn, name string, no
 	if err != nil || note.Incarnations.endsWith(server.started) {
 		return note.Incarnations, err
 	}
-	now, err := readIncarnation(ctx, conn, server)
+	now, err := readIncarnation(ctx, conn)
 	if err != nil {
 		return nil, err
 	}
@@ -185,7 +189,7 @@ func (in *inspector) recordIncarnation(ctx context.Context) error {
 	if err != nil || server.system != note.System {
 		return err
 	}
-	now, err := readIncarnation(ctx, in.conn, server)
+	now, err := readIncarnation(ctx, in.conn)
 	if last := note.Incarnations.last(); err == nil && (last.Started != now.Started || last.continuity != now.continuity) {
 		_, err = writeIncarnation(ctx, in.conn, in.Slot, now)
 	}

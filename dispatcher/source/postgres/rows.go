@@ -228,23 +228,28 @@ func (d *rowDecoder) lookUp(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		for _, i := range d.incomplete {
-			d.chunk[i].ReadUpTo = now.readAt
-		}
-		result := conn.ExecParams(ctx, query, nil, nil, nil, nil)
-		var p *changelog.Problem
-		for p == nil && result.NextRow() {
-			p = d.complete(wanted, result.Values(), byKey, now.changedAt > d.lookupAt)
-		}
-		switch _, err := result.Close(); {
-		case isOutdatedLookup(err):
-			return copyNeeded(d.shape.table, "has changed at the source")
-		case err == nil && p != nil:
-			return skipAt(p)
-		default:
-			return err
-		}
+		return d.runLookUp(ctx, conn, now, query, wanted, byKey)
 	})
+}
+
+// runLookUp completes the chunk with the result of the query.
+func (d *rowDecoder) runLookUp(ctx context.Context, conn *pgconn.PgConn, now *liveTable, query string, wanted []int, byKey map[string][]int) error {
+	for _, i := range d.incomplete {
+		d.chunk[i].ReadUpTo = now.readAt
+	}
+	result := conn.ExecParams(ctx, query, nil, nil, nil, nil)
+	var p *changelog.Problem
+	for p == nil && result.NextRow() {
+		p = d.complete(wanted, result.Values(), byKey, now.changedAt > d.lookupAt)
+	}
+	switch _, err := result.Close(); {
+	case isOutdatedLookup(err):
+		return copyNeeded(d.shape.table, "has changed at the source")
+	case err == nil && p != nil:
+		return skipAt(p)
+	default:
+		return err
+	}
 }
 
 // isOutdatedLookup reports whether a lookup may have failed because it has a column or a key from before a schema change, such as an enum
