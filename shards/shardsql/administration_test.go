@@ -5,7 +5,6 @@ package shardsql_test
 import (
 	"context"
 	"database/sql"
-	"fmt"
 	"os/exec"
 	"strings"
 	"sync"
