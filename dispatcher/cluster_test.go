@@ -55,10 +55,11 @@ func newSmallCluster(t *testing.T) *smallCluster {
 	var err error
 	c.leader, err = leader.New(leader.Config{
 		Limits:   limits,
-		Proposer: c, Viewer: c, Appends: c.Appends(), Clock: c.clk, Timers: clock.SystemTimers{}, Timing: fence.DefaultTiming(),
-		StepDown: func(string) {}, WallMS: func() int64 { return 0 }, Logger: hclog.NewNullLogger(),
+		Proposer: c, Viewer: c, Confirm: c.Confirm, Appends: c.Appends(), Clock: c.clk, Timers: clock.SystemTimers{},
+		Timing: fence.DefaultTiming(), StepDown: func(string) {}, WallMS: func() int64 { return 0 }, Logger: hclog.NewNullLogger(),
 	})
 	require.NoError(t, err)
+	c.SetPrefix(c.leader.PendingTicks)
 	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context()))
 	c.stop = stop
 	c.running.Go(func() { _ = c.leader.Run(ctx, 1) })

@@ -40,10 +40,11 @@ func StartGeneration(t *testing.T, number fsm.Generation, backup *fsm.View, sour
 	}
 	var err error
 	c.leader, err = leader.New(leader.Config{
-		Proposer: c, Viewer: c, Appends: c.Appends(), Clock: c.clk, Timers: clock.SystemTimers{}, Timing: fence.DefaultTiming(),
-		StepDown: func(string) {}, WallMS: func() int64 { return 0 }, Logger: hclog.NewNullLogger(),
+		Proposer: c, Viewer: c, Confirm: c.Confirm, Appends: c.Appends(), Clock: c.clk, Timers: clock.SystemTimers{},
+		Timing: fence.DefaultTiming(), StepDown: func(string) {}, WallMS: func() int64 { return 0 }, Logger: hclog.NewNullLogger(),
 	})
 	require.NoError(t, err)
+	c.SetPrefix(c.leader.PendingTicks)
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
 	c.stop = cancel
 	c.running.Go(func() { _ = c.leader.Run(ctx, term) })

@@ -18,6 +18,7 @@ import (
 // verdict per proposal. After an error the outcome may be unknown. Both return promptly when ctx is done.
 //
 // Every proposal carries the leader term in which it was created, and must not be appended under another term.
+// The log must put [Leader.PendingTicks] at the start of each entry.
 type Proposer interface {
 	Propose(ctx context.Context, proposals ...fsm.Proposal) ([]fsm.Verdict, error)
 	// ProposeTick bypasses the queue and its limits, because leases depend on ticks.
@@ -35,8 +36,7 @@ type Config struct {
 	Proposer Proposer
 	Viewer   Viewer
 	// Confirm returns nil once a majority of the voters has confirmed the term, in response to messages that were sent after the
-	// call. If it is set, leases are renewed without the log, and ticks become rare. The log must then put
-	// [Leader.PendingTicks] at the start of each entry.
+	// call. It renews leases without a log entry; see renewal.go.
 	Confirm func(ctx context.Context, term uint64) error
 	// HasQuorum reports whether a majority of the voters has responded lately. While it is false, the leader serves no sessions. It
 	// must not block, nor depend on a disk, since Confirm does not. Nil means always.
@@ -78,6 +78,7 @@ func (c *Config) Validate() error {
 	}{
 		{"Proposer", c.Proposer != nil},
 		{"Viewer", c.Viewer != nil},
+		{"Confirm", c.Confirm != nil},
 		{"Appends", c.Appends != nil},
 		{"Clock", c.Clock != nil},
 		{"Timers", c.Timers != nil},

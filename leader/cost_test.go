@@ -30,10 +30,10 @@ func TestSteadyLeaderOnlyTicks(t *testing.T) {
 		h.feed("a", 50)
 		h.join("n1")
 		h.join("n2")
-		h.pass(5*time.Second + time.Millisecond)
+		h.pass(2*settleTime + time.Millisecond)
 		index, views := h.log.View().Meta().Index, viewer.views.Load()
 		h.pass(10 * time.Second)
-		require.EqualValues(h.t, 100, h.log.View().Meta().Index-index, "log entries")
+		require.EqualValues(h.t, 10*time.Second/idleTick, h.log.View().Meta().Index-index, "log entries")
 		require.LessOrEqual(h.t, viewer.views.Load()-views, int64(450), "rounds of all loops; polling for orders would add 400")
 	}, func(c *Config) { viewer.Viewer, c.Viewer = c.Viewer, viewer })
 }

@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"time"
@@ -64,10 +65,12 @@ func TestField_B23_DeadlineDoesNotReassignWork(t *testing.T) {
 // B42: a leader and a node are in the minority of a partition. The leader receives heartbeats but cannot commit, so it
 // extends no lease.
 func TestField_B42_ALeaderWithoutAQuorumAcknowledgesNothing(t *testing.T) {
+	hang := func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }
+	fail := func(context.Context) error { return errUnknown }
 	for name, cut := range map[string]hooks{
-		"proposals hang":                    {delay: func(fsm.Proposal) time.Duration { return time.Hour }},
-		"proposals have an unknown outcome": {lose: func(fsm.Proposal) error { return errUnknown }},
-		"proposals are rejected":            {reject: func(fsm.Proposal) error { return errNotProposed }},
+		"proposals hang":                    {confirm: hang, delay: func(fsm.Proposal) time.Duration { return time.Hour }},
+		"proposals have an unknown outcome": {confirm: fail, lose: func(fsm.Proposal) error { return errUnknown }},
+		"proposals are rejected":            {confirm: fail, reject: func(fsm.Proposal) error { return errNotProposed }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(h *harness) {
@@ -77,8 +80,10 @@ func TestField_B42_ALeaderWithoutAQuorumAcknowledgesNothing(t *testing.T) {
 				h.log.hook(cut)
 				h.pass(10 * time.Millisecond)
 				n.forget()
+				newcomer := h.join("n2")
 				h.pass(3 * h.timing.Lease)
 				require.Empty(h.t, n.got(isAck), "an ack without a quorum")
+				require.Empty(h.t, newcomer.got(isAck), "an ack without a tick")
 				require.NotEmpty(h.t, h.gaveUp(), "the leader steps down")
 			})
 		})

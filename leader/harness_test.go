@@ -54,8 +54,8 @@ func newHarness(t *testing.T, changes ...func(*Config)) *harness {
 	h := &harness{t: t, began: time.Now(), clk: clock.NewBubble(), timing: fence.DefaultTiming()}
 	h.log = newFakeLog(h.clk)
 	cfg := Config{
-		Proposer: h.log, Viewer: h.log, Changed: h.log.Changed, Appends: h.log.Appends(), Clock: h.clk, Timers: clock.SystemTimers{},
-		Timing: h.timing, Limits: scheduler.DefaultLimits(),
+		Proposer: h.log, Viewer: h.log, Confirm: h.log.Confirm, Changed: h.log.Changed, Appends: h.log.Appends(),
+		Clock: h.clk, Timers: clock.SystemTimers{}, Timing: h.timing, Limits: scheduler.DefaultLimits(),
 		StepDown: func(string) {
 			h.mu.Lock()
 			defer h.mu.Unlock()
@@ -71,6 +71,7 @@ func newHarness(t *testing.T, changes ...func(*Config)) *harness {
 	var err error
 	h.leader, err = New(cfg)
 	require.NoError(t, err)
+	h.log.SetPrefix(h.leader.PendingTicks)
 	h.ctx, h.stop = context.WithCancel(context.Background())
 	return h
 }

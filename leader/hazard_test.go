@@ -12,13 +12,12 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// A node's expiry precedes its tick in the log. Both commit, the tick's verdict rejects the incarnation, and no ack may
+// A node's expiry precedes its first tick in the log. Both commit, the tick's verdict rejects the incarnation, and no ack may
 // follow.
 func TestHazard_AnAckIsNotReleasedByATickThatRejectedTheNode(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		n, other := h.join("n1"), h.join("n2")
-		h.pass(time.Second)
 		var at time.Duration
 		h.log.hook(hooks{before: func(p fsm.Proposal) {
 			tick, ok := p.Command.(*fsm.Tick)
@@ -38,7 +37,7 @@ func TestHazard_AnAckIsNotReleasedByATickThatRejectedTheNode(t *testing.T) {
 		require.Empty(t, n.got(func(m received) bool { return isAck(m) && m.at >= at }))
 		require.Equal(t, CloseStaleIncarnation, n.closed())
 		require.Equal(t, uint64(1), h.leader.Counters().RefusedNames, "a rejected node is not listed again")
-		require.NotEmpty(t, other.got(func(m received) bool { return isAck(m) && m.at > at }), "the tick counts for others")
+		require.NotEmpty(t, other.got(func(m received) bool { return isAck(m) && m.at == at }), "the tick counts for others")
 	})
 }
 
@@ -48,7 +47,6 @@ func TestHazard_ATickNamesIncarnationsNeverSlots(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		n := h.join("n1")
-		h.pass(time.Second)
 		var again, m fsm.Incarnation
 		h.log.hook(hooks{before: func(p fsm.Proposal) {
 			tick, ok := p.Command.(*fsm.Tick)
@@ -292,7 +290,7 @@ func TestHazard_SlowTicksCauseNoStepDown(t *testing.T) {
 		h.pass(20 * time.Second)
 		require.Empty(t, h.gaveUp())
 		require.Equal(t, fsm.NodeStatusLive, n.row().Status)
-		require.Greater(t, len(n.got(isAck)), 35, "one tick after the other, each with its acks")
+		require.Greater(t, len(n.got(isAck)), 35, "renewals do not wait for the ticks")
 	})
 }
 

@@ -18,13 +18,15 @@ var (
 	errUnknown     = errors.New("outcome unknown")
 )
 
-// hooks inject faults into proposals. Each is called with the first proposal of an entry.
+// hooks inject faults into proposals and quorum checks. Those for proposals are called with the first proposal of an entry.
 type hooks struct {
 	delay  func(fsm.Proposal) time.Duration       // before the entry is applied
 	reject func(fsm.Proposal) error               // instead of applying it
 	answer func(fsm.Proposal) (fsm.Verdict, bool) // instead of applying it
 	before func(fsm.Proposal)                     // just before applying, to insert other entries
 	lose   func(fsm.Proposal) error               // after applying, to drop the response
+	// confirm runs before a quorum check, which fails with its error.
+	confirm func(context.Context) error
 	// restamp violates the Proposer contract by appending late proposals under the current term.
 	restamp bool
 }
@@ -87,6 +89,15 @@ func (l *fakeLog) hooked() hooks {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.hooks
+}
+
+func (l *fakeLog) Confirm(ctx context.Context, term uint64) error {
+	if confirm := l.hooked().confirm; confirm != nil {
+		if err := confirm(ctx); err != nil {
+			return err
+		}
+	}
+	return l.Log.Confirm(ctx, term)
 }
 
 func (l *fakeLog) ProposeTick(ctx context.Context, p ...fsm.Proposal) ([]fsm.Verdict, error) {

@@ -1,7 +1,6 @@
 package leader
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"testing"
@@ -48,7 +47,6 @@ func TestABulkEntryDoesNotMakeTheLeaderStepDown(t *testing.T) {
 	}, func(c *Config) {
 		bulkEnds = time.Now().Add(20 * time.Second)
 		c.SinceBulk = func() time.Duration { return max(time.Since(bulkEnds), 0) }
-		c.Confirm = func(context.Context, uint64) error { return nil }
 	})
 }
 
@@ -99,6 +97,9 @@ func TestANewLeaderAllowsForTheLongerPeriodOfALargeFleet(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		h.createGroup(1)
 		row := h.addSilentWorkers(2 * heartbeatsPerSecond).row()
+		h.pass(idleTick)
+		require.ErrorIs(h.t, h.depose(), errCanceled)
+		h.lead(h.log.BeginTerm("s1"))
 		for _, silent := range []bool{false, true} {
 			h.pass(3 * time.Second)
 			contact, _ := h.leader.Contact(h.log.View(), &row)

@@ -11,9 +11,6 @@ import (
 // quorum confirm its term after the heartbeat has arrived. That writes nothing, so an idle cluster spares its disks, and a
 // stalled disk costs no node its lease. The renewals have a loop of their own so that they never wait behind a tick.
 
-// renewsByQuorum reports whether leases are renewed outside the log.
-func (r *leaderTerm) renewsByQuorum() bool { return r.cfg.Confirm != nil }
-
 func (r *leaderTerm) renewalLoop(ctx context.Context) error {
 	return r.every(ctx, r.cfg.Timing.Tick, r.renew)
 }

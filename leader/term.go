@@ -119,9 +119,7 @@ func (r *leaderTerm) loops() []func(context.Context) error {
 		r.watchdog.watch("straggler", r.stragglerLoop),
 		r.watchdog.watch("cursor", r.cursorLoop),
 		r.watchdog.watch("health", r.monitorHealth),
-	}
-	if r.cfg.Confirm != nil {
-		loops = append(loops, r.watchdog.watch("renewal", r.renewalLoop))
+		r.watchdog.watch("renewal", r.renewalLoop),
 	}
 	if r.cfg.Checker != nil {
 		loops = append(loops, r.watchdog.watch("check", r.checkLoop))

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/dispatcher/session"
+	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/leader/scheduler"
 )
@@ -166,6 +167,8 @@ func TestTicksCarryTheTimeBetweenThem(t *testing.T) {
 		require.InDelta(t, 5_000, h.log.View().Meta().TimeMS, 101)
 		h.log.hook(hooks{delay: func(fsm.Proposal) time.Duration { return 333 * time.Millisecond }})
 		h.pass(5 * time.Second)
+		require.InDelta(t, 10_000, h.log.View().Meta().TimeMS, float64(idleTick.Milliseconds()), "an idle leader ticks rarely")
+		h.register("n1") // any entry brings the time up to date
 		require.InDelta(t, 10_000, h.log.View().Meta().TimeMS, 700)
 		require.ErrorIs(t, h.depose(), errCanceled)
 		h.log.hook(hooks{})
@@ -182,7 +185,6 @@ func TestTickWithAnUnknownOutcomeReleasesNoAcks(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		n := h.join("n1")
-		h.pass(time.Second)
 		h.log.hook(hooks{lose: func(fsm.Proposal) error { return errUnknown }})
 		at := h.now()
 		h.pass(800 * time.Millisecond)
@@ -198,7 +200,6 @@ func TestATickOfAnotherTermReleasesNothing(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		n := h.join("n1")
-		h.pass(time.Second)
 		var at time.Duration
 		h.log.hook(hooks{restamp: true, before: func(p fsm.Proposal) {
 			if tick, ok := p.Command.(*fsm.Tick); ok && at == 0 && slices.Contains(names(tick), n.inc) {
@@ -213,31 +214,25 @@ func TestATickOfAnotherTermReleasesNothing(t *testing.T) {
 	})
 }
 
-// An ack carries the time between the captures of two ticks, regardless of commit latency. Only that interval is enclosed by
+// An ack carries the time between two captures, regardless of the quorum's latency. Only that interval is enclosed by
 // the node's own send and receive times.
 func TestAcksCarryTheTimeBetweenCaptures(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		n := h.join("n1")
-		captured := map[*fsm.Tick]time.Duration{}
-		h.log.hook(hooks{delay: func(p fsm.Proposal) time.Duration {
-			tick, ok := p.Command.(*fsm.Tick)
-			if !ok {
-				return 0
-			}
-			captured[tick] = h.now()
-			return time.Duration(len(captured)*61%250) * time.Millisecond
+		h.pass(time.Second)
+		n.forget()
+		captured := map[time.Duration]time.Duration{} // by the end of the quorum check
+		h.log.hook(hooks{confirm: func(ctx context.Context) error {
+			latency := time.Duration(len(captured)*61%250) * time.Millisecond
+			captured[h.now()+latency] = h.now()
+			return clock.Sleep(ctx, clock.SystemTimers{}, latency)
 		}})
 		h.pass(5 * time.Second)
-		at := map[uint64]time.Duration{}
-		ticks, indexes := of[*fsm.Tick](h.log)
-		for i, tick := range ticks {
-			at[indexes[i]] = captured[tick]
-		}
 		acks := n.got(isAck)
 		require.Greater(t, len(acks), 10)
 		for i := 2; i < len(acks); i++ {
-			want := at[acks[i].Ack.Index] - at[acks[i-1].Ack.Index]
+			want := captured[acks[i].at] - captured[acks[i-1].at]
 			require.Equal(t, uint64(want), acks[i].Ack.ElapsedNS)
 		}
 	})
@@ -373,7 +368,7 @@ func TestLeasesDescribeTheNodes(t *testing.T) {
 
 func TestValidateListsMissingSettings(t *testing.T) {
 	_, err := New(Config{})
-	for _, name := range []string{"Proposer", "Viewer", "Appends", "Clock", "Timers", "StepDown", "WallMS", "Logger", "Lease"} {
+	for _, name := range []string{"Proposer", "Viewer", "Confirm", "Appends", "Clock", "Timers", "StepDown", "WallMS", "Logger", "Lease"} {
 		require.ErrorContains(t, err, name)
 	}
 }

@@ -36,7 +36,7 @@ func (r *leaderTerm) tickLoop(ctx context.Context) error {
 		view, batch := r.recent(), r.tracker.Capture()
 		timeIsDue := r.logTime.advance(view, now)
 		inDoubt := r.quorumInDoubt.Swap(false)
-		if timeIsDue || inDoubt || len(batch.Incarnations()) > 0 || !r.renewsByQuorum() {
+		if timeIsDue || inDoubt || len(batch.Incarnations()) > 0 {
 			r.tick(ctx, batch, now)
 		} else {
 			r.noteCommitted(now)
@@ -74,7 +74,7 @@ func (r *leaderTerm) tick(ctx context.Context, batch *fence.Batch, now clock.Rea
 	// A tick is accepted only in the state's term. If the state is still in this term, the entry was too.
 	view := r.fresh()
 	r.release(r.tracker.Release(batch, view.Meta().Term, rejected, now), index, now)
-	if r.owns(view) && r.renewsByQuorum() {
+	if r.owns(view) {
 		r.tracker.Enroll(batch, index)
 	}
 }
@@ -157,7 +157,7 @@ func (r *leaderTerm) stepDownLoop(ctx context.Context) error {
 		r.mu.Unlock()
 		now, limit := r.cfg.Clock.Now(), r.commitTimeout()
 		stuck := clock.MaxElapsed(last, now)
-		if r.cfg.SinceBulk != nil && r.renewsByQuorum() { // leases then need no tick
+		if r.cfg.SinceBulk != nil { // renewals need no tick, so they continue meanwhile
 			stuck = min(stuck, r.cfg.SinceBulk())
 		}
 		if stuck < limit {

@@ -3,6 +3,7 @@ package leader
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -42,11 +43,12 @@ func TestWatermarksFollowTheNodes(t *testing.T) {
 		for i := range feeds {
 			require.Less(t, h.lag(fmt.Sprintf("f%d", i)), 1500*time.Millisecond)
 		}
+		isCheckpoint := func(p fsm.Proposal) bool { return p.Command.Kind() == fsm.KindAdvanceCheckpoint }
 		entries, commands := 0, 0
 		for _, e := range h.log.Entries()[first:] {
-			if _, is := e.Proposals[0].Command.(*fsm.AdvanceCheckpoint); is {
+			if first := slices.IndexFunc(e.Proposals, isCheckpoint); first >= 0 { // pending ticks may precede it
 				entries++
-				commands += len(e.Proposals)
+				commands += len(e.Proposals[first:])
 			}
 		}
 		require.InDelta(t, 20, entries, 2, "two a second, since one holds 256")

@@ -57,13 +57,14 @@ func (c *Cluster) serve() {
 	// The leader derives its own timeouts from this lease. No other server could take over if a busy machine made it step down.
 	timing := fence.DefaultTiming().WithLease(fence.MaxLease)
 	leader, err := leader.New(leader.Config{
-		Proposer: c.log, Viewer: c.log, Changed: c.log.Changed, Appends: c.log.Appends(),
+		Proposer: c.log, Viewer: c.log, Confirm: c.log.Confirm, Changed: c.log.Changed, Appends: c.log.Appends(),
 		Clock: c.clock, Timers: clock.SystemTimers{}, Timing: timing, Limits: limits,
 		WallMS: wallMS, Logger: hclog.NewNullLogger(),
 		StepDown: func(reason string) { c.t.Errorf("shardstest: the leader has stepped down: %s", reason) },
 	})
 	c.must(err)
 	c.leader = leader
+	c.log.SetPrefix(leader.PendingTicks)
 	replica := backend.Leader{Log: c.log, Self: server.RaftMember{ID: serverID, Address: serverAddress, Voter: true}}
 	api, err := server.New(server.Config{
 		ID: serverID, Listener: c.listener, Backend: replica, Sessions: leader, Exits: leader, Soft: softState{leader},

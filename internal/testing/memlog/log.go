@@ -7,6 +7,7 @@ package memlog
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 
@@ -29,6 +30,7 @@ type Log struct {
 	hashes  map[uint64]fsm.Digest
 	oldest  uint64        // earlier entries count as compacted
 	changed chan struct{} // closed at the next entry
+	prefix  func(term uint64) []fsm.Proposal
 }
 
 // New returns an empty log, whose first entry must come from [Log.BeginTerm]. The clock dates the entries in [Log.Appends].
@@ -79,14 +81,35 @@ func (l *Log) ProposeTick(ctx context.Context, proposals ...fsm.Proposal) ([]fsm
 	return l.Propose(ctx, proposals...)
 }
 
+// Confirm returns nil if the term is the current one. The log's only voter is its own majority.
+func (l *Log) Confirm(_ context.Context, term uint64) error {
+	if current := l.Term(); term != current {
+		return fmt.Errorf("term %d is not the current term %d", term, current)
+	}
+	return nil
+}
+
+// SetPrefix makes each later entry begin with the proposals that prefix returns, as a server's entries begin with the leader's
+// pending ticks. The function is called with the log locked.
+func (l *Log) SetPrefix(prefix func(term uint64) []fsm.Proposal) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.prefix = prefix
+}
+
+// append commits an entry, and returns the verdicts of the given proposals only.
 func (l *Log) append(proposals []fsm.Proposal) []fsm.Verdict {
-	entry := fsm.Entry{Index: l.base.Meta().Index + uint64(len(l.entries)) + 1, Term: l.term, Proposals: proposals}
+	var prefix []fsm.Proposal
+	if l.prefix != nil {
+		prefix = l.prefix(l.term)
+	}
+	entry := fsm.Entry{Index: l.base.Meta().Index + uint64(len(l.entries)) + 1, Term: l.term, Proposals: slices.Concat(prefix, proposals)}
 	l.entries = append(l.entries, entry)
 	l.appends.NoteAppend(entry.Index, l.clock.Now())
 	verdicts := l.state.Apply(entry)
 	l.hashes[entry.Index] = l.state.Hash()
 	l.wake()
-	return verdicts
+	return verdicts[len(prefix):]
 }
 
 // Wake closes the channel of [Log.Changed] without an entry, as a server does when it installs a snapshot.
