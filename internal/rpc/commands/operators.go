@@ -46,15 +46,24 @@ func AdmitOperator(field string, spec *weirv1.OperatorSpec) (*fsm.AdmitOperator,
 
 // AdmitMany converts all operators of a batch to one command.
 func AdmitMany(req *weirv1.AdmitManyRequest) (*fsm.AdmitMany, error) {
-	command := &fsm.AdmitMany{AllOrNothing: req.GetAllOrNothing(), Items: make([]fsm.AdmitOperator, 0, len(req.GetOperators()))}
-	for i, spec := range req.GetOperators() {
+	items, err := AdmitOperators(req.GetOperators())
+	if err != nil {
+		return nil, err
+	}
+	return &fsm.AdmitMany{AllOrNothing: req.GetAllOrNothing(), Items: items}, nil
+}
+
+// AdmitOperators converts the operators of a batch.
+func AdmitOperators(specs []*weirv1.OperatorSpec) ([]fsm.AdmitOperator, error) {
+	items := make([]fsm.AdmitOperator, len(specs))
+	for i, spec := range specs {
 		item, err := AdmitOperator("operators["+strconv.Itoa(i)+"]", spec)
 		if err != nil {
 			return nil, err
 		}
-		command.Items = append(command.Items, *item)
+		items[i] = *item
 	}
-	return command, nil
+	return items, nil
 }
 
 func decideBarrier(view *fsm.View, req *weirv1.DecideBarrierRequest) (fsm.Command, error) {
