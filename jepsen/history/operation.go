@@ -154,6 +154,37 @@ func (a *Response) Brief() string {
 	return text
 }
 
+// BatchRPC names an RPC that submits several operators.
+type BatchRPC string
+
+// The RPCs for batches.
+const (
+	AdmitBatch BatchRPC = "AdmitBatch"
+	AdmitMany  BatchRPC = "AdmitMany"
+)
+
+// Batch is the call that an operation was an item of.
+type Batch struct {
+	RPC BatchRPC `json:"rpc"`
+	// ID is the request id of the call, and Item the operation's position in it.
+	ID   string `json:"id"`
+	Item int    `json:"item"`
+	// Specs are all of the call's items, for sending it again. The file leaves them out, since each is an operation of its own.
+	Specs []Spec `json:"-"`
+}
+
+// Request identifies the item. With AdmitBatch, that is its request id. With AdmitMany, only the chunk has a request id, and the
+// harness sends no more than one chunk.
+func (b *Batch) Request() string {
+	if b.RPC == AdmitMany {
+		return ItemOf(b.ID+"#0", b.Item)
+	}
+	return fmt.Sprintf("%s#%d", b.ID, b.Item)
+}
+
+// ItemOf identifies an item of the admit-many command with the given request id.
+func ItemOf(request string, item int) string { return fmt.Sprintf("%s/%d", request, item) }
+
 // Operation is one request of one client, including retries.
 type Operation struct {
 	// ID orders operations by their calls.
@@ -165,6 +196,8 @@ type Operation struct {
 	RequestTimeMS uint64 `json:"request_time_ms"`
 	// Twin is set if two clients deliberately sent the request, to test deduplication.
 	Twin bool `json:"twin,omitempty"`
+	// Batch is set if the operation is an item of a batch.
+	Batch *Batch `json:"batch,omitempty"`
 	// Call is just before the first attempt, and Return just after the last. Return is 0 while the operation is in flight.
 	Call   int64 `json:"call"`
 	Return int64 `json:"return,omitempty"`

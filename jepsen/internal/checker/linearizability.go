@@ -62,11 +62,20 @@ func Linearizability(ops []*history.Operation, bound time.Duration) *Report {
 			r.violate("dispatcher %d: the search for an order of its %d operations took longer than %v", d, len(part), bound)
 		}
 	}
+	for _, op := range requestsOf(ops) {
+		if _, shows := observationOf(op); shows && op.Batch != nil && dispatchersOf(op) != nil {
+			name := ItemsOf(op.Batch.RPC)
+			r.figure(name, r.Figures[name]+1)
+		}
+	}
 	r.figure("dispatchers", int64(len(partitions)))
 	r.figure("most operations of one dispatcher", largest)
 	r.figure("most open operations of one dispatcher", open)
 	return r
 }
+
+// ItemsOf names the figure of [Linearizability] that counts the requests which were items of an RPC.
+func ItemsOf(rpc history.BatchRPC) string { return "items of " + string(rpc) }
 
 // holderKind says what holds a dispatcher, as inferred from responses.
 type holderKind uint8

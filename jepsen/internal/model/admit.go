@@ -248,8 +248,9 @@ func (m *Model) admitMany(f value) (Verdict, error) {
 	if f.is("all_or_nothing") {
 		return Verdict{}, errors.New("the model does not support atomic batches")
 	}
+	var v Verdict
 	for _, item := range f.all("items") {
-		m.admit(item)
+		v.items = append(v.items, m.admit(item))
 	}
-	return Verdict{}, nil
+	return v, nil
 }

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"github.com/weir-project/weir/jepsen/history"
 )
 
 // Verdict is the expected result of a request.
@@ -16,6 +18,8 @@ type Verdict struct {
 	Operator, Dispatcher, Epoch uint64
 	// Index is the entry that decided it.
 	Index uint64
+
+	items []Verdict // of an admit-many command
 }
 
 func reject(reason string) Verdict { return Verdict{Reason: reason} }
@@ -24,7 +28,7 @@ func reject(reason string) Verdict { return Verdict{Reason: reason} }
 type Model struct {
 	// Index is the last applied index.
 	Index uint64
-	// Verdicts is keyed by request id.
+	// Verdicts is keyed by request id. The items of an admit-many command are under [history.ItemOf].
 	Verdicts map[string]Verdict
 	// Asks counts the decided commands by kind. Repeats counts the commands whose request id already had a verdict.
 	Asks    map[string]int
@@ -190,6 +194,10 @@ func (m *Model) command(e *Entry, c *Command) error {
 	v.Index = e.Index
 	if c.RequestID != "" {
 		m.Verdicts[c.RequestID] = v
+		for i, item := range v.items {
+			item.Index = e.Index
+			m.Verdicts[history.ItemOf(c.RequestID, i)] = item
+		}
 	}
 	return nil
 }

@@ -53,6 +53,15 @@ func (s *script) says(node string, incarnation, dispatcher, epoch int, what stri
 		fmt.Sprintf("reports=[{placement_position={dispatcher=%d epoch=1.%d} what=%s}]", dispatcher, epoch, what))
 }
 
+func TestEachItemOfAdmitManyHasAVerdict(t *testing.T) {
+	s := play(t)
+	whole := s.do("r#0", "admit-many", "items=[{op=add dispatcher=1 to=n1} {op=add dispatcher=1 to=n2}]")
+	winner := s.m.Verdicts["r#0/0"]
+	require.Empty(t, winner.Reason)
+	require.NotZero(t, winner.Operator)
+	require.Equal(t, model.Verdict{Reason: "OPERATOR_EXISTS", Operator: winner.Operator, Index: whole.Index}, s.m.Verdicts["r#0/1"])
+}
+
 func TestOneOfSeveralRequestsIsAdmitted(t *testing.T) {
 	s := play(t)
 	s.want("", 1, 2, "admit-operator", "op=add", "dispatcher=1", "to=n1")
