@@ -27,6 +27,8 @@ type Caller struct {
 	Rand *rand.Rand
 	// Try is the timeout of one attempt, including connecting. Total is the timeout of all attempts.
 	Try, Total time.Duration
+	// BatchRPC is the RPC that DoBatch calls.
+	BatchRPC history.BatchRPC
 }
 
 // Request identifies an operation across retries and clients. TimeMS is the log time that the request is stamped with. Twin is
@@ -35,12 +37,19 @@ type Request struct {
 	ID     string
 	TimeMS uint64
 	Twin   bool
+	// Batch is set if the request is an item of an earlier batch.
+	Batch *history.Batch
+}
+
+// RequestOf returns the request of an operation, for sending it again.
+func RequestOf(op *history.Operation) Request {
+	return Request{ID: op.Request, TimeMS: op.RequestTimeMS, Batch: op.Batch}
 }
 
 // Do executes and records an operation. It retries transient errors, on another server unless the client is pinned.
 func (c *Caller) Do(ctx context.Context, r Request, spec history.Spec) *history.Operation {
 	op := c.Recorder.Begin(history.Operation{
-		Client: c.Name, Spec: spec, Request: r.ID, RequestTimeMS: r.TimeMS, Twin: r.Twin,
+		Client: c.Name, Spec: spec, Request: r.ID, RequestTimeMS: r.TimeMS, Twin: r.Twin, Batch: r.Batch,
 	})
 	ctx, cancel := context.WithTimeout(ctx, c.Total)
 	defer cancel()
@@ -54,7 +63,7 @@ func (c *Caller) retry(ctx context.Context, op *history.Operation) history.Respo
 	at, ambiguous := c.first(), false
 	for pause := 5 * time.Millisecond; ; pause = min(2*pause, 100*time.Millisecond) {
 		c.Recorder.Try(op, c.Links.Server(at).ID)
-		a, hint := c.attempt(ctx, at, op.Request, op.RequestTimeMS, &op.Spec)
+		a, hint := c.attempt(ctx, at, RequestOf(op), &op.Spec)
 		if a.Outcome == history.Unknown {
 			ambiguous = true
 			c.Recorder.MarkAmbiguous(op)
@@ -105,19 +114,26 @@ func (c *Caller) next(at, hint int) int {
 
 // Once sends one unrecorded attempt to one server. It is used to fetch an earlier verdict.
 func (c *Caller) Once(ctx context.Context, at int, r Request, spec *history.Spec) history.Response {
-	a, _ := c.attempt(ctx, at, r.ID, r.TimeMS, spec)
+	a, _ := c.attempt(ctx, at, r, spec)
 	return a
 }
 
 // attempt sends the request once. It also returns the index of the hinted leader, or -1.
-func (c *Caller) attempt(ctx context.Context, at int, id string, timeMS uint64, spec *history.Spec) (history.Response, int) {
+func (c *Caller) attempt(ctx context.Context, at int, r Request, spec *history.Spec) (history.Response, int) {
+	if r.Batch != nil && r.Batch.RPC == history.AdmitMany { // its items have no request ids, so the whole call is repeated
+		responses, whole, hint := c.attemptBatch(ctx, at, r.Batch, r.TimeMS)
+		if responses == nil {
+			return whole, hint
+		}
+		return responses[r.Batch.Item], hint
+	}
 	ctx, cancel := context.WithTimeout(ctx, c.Try)
 	defer cancel()
 	server := c.Links.Server(at)
 	if !c.Links.ready(ctx, at) {
 		return history.Response{Outcome: history.NotProposed, Reason: "NO_CONNECTION", Server: server.ID}, -1
 	}
-	h := &weirv1.RequestHeader{RequestId: id, RequestTimeMs: timeMS, By: c.Name}
+	h := &weirv1.RequestHeader{RequestId: r.ID, RequestTimeMs: r.TimeMS, By: c.Name}
 	a, header, err := c.send(ctx, at, h, spec)
 	if err != nil {
 		c.Links.observeLogTime(logTime(err))

@@ -2,6 +2,7 @@ package caller_test
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"path/filepath"
 	"sync"
@@ -175,6 +176,7 @@ func TestOutcomesOfTheGoClientAreRecorded(t *testing.T) {
 type batches struct {
 	weirv1.UnimplementedOperatorsServer
 	calls int
+	many  []string // the calls of AdmitMany
 }
 
 func (b *batches) AdmitBatch(context.Context, *weirv1.AdmitBatchRequest) (*weirv1.AdmitBatchResponse, error) {
@@ -188,6 +190,25 @@ func (b *batches) AdmitBatch(context.Context, *weirv1.AdmitBatchRequest) (*weirv
 			Reason: "OPERATOR_EXISTS", Facts: map[string]string{"class": "rejected", "index": "8", "operator": "5"},
 		}}},
 	}}, nil
+}
+
+func (b *batches) AdmitMany(ctx context.Context, req *weirv1.AdmitManyRequest) (*weirv1.AdmitManyResponse, error) {
+	b.many = append(b.many, fmt.Sprintf("%s with %d operators", req.GetHeader().GetRequestId(), len(req.GetOperators())))
+	resp, err := b.AdmitBatch(ctx, nil)
+	return &weirv1.AdmitManyResponse{Header: resp.GetHeader(), Verdicts: resp.GetVerdicts()}, err
+}
+
+func TestAnItemOfAdmitManyIsResentWithItsWholeCall(t *testing.T) {
+	server := &batches{calls: 1}
+	withServer(t, server, func(t *testing.T, c *caller.Caller, _ *bufconn.Listener) {
+		c.BatchRPC = history.AdmitMany
+		op := c.DoBatch(t.Context(), request, []history.Spec{add, {Kind: history.Move, Dispatcher: 1, To: "n2"}})[1]
+		require.Equal(t, "r#0/1", op.Request)
+		again := c.Do(t.Context(), caller.RequestOf(op), op.Spec)
+		require.Equal(t, op.Request, again.Request)
+		require.Equal(t, "OPERATOR_EXISTS", again.Answer.Reason)
+		require.Equal(t, []string{"r with 2 operators", "r with 2 operators"}, server.many)
+	})
 }
 
 func TestEachItemOfABatchIsAnOperation(t *testing.T) {

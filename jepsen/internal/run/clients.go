@@ -5,13 +5,14 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/weir-project/weir/jepsen/history"
 	"github.com/weir-project/weir/jepsen/internal/caller"
 	"github.com/weir-project/weir/jepsen/internal/workload"
 )
 
 // clientMix is the number of clients of each type.
 type clientMix struct {
-	// Roaming clients use any server. The last Batching of them send eight operators per RPC.
+	// Roaming clients use any server. The last Batching of them send eight operators per RPC, some with AdmitBatch and some with AdmitMany.
 	Roaming, Batching int
 	// Pinned is the number of clients pinned to each server.
 	Pinned int
@@ -36,6 +37,8 @@ func (env *Environment) newClients(n clientMix) ([]*workload.Client, error) {
 		c := &workload.Client{Name: name, Doer: mine, Twin: twin, Clock: mine.Clock, Rand: r}
 		if i < n.Roaming && i >= n.Roaming-n.Batching {
 			c.Batch, c.NoCancel = 8, true
+			mine.BatchRPC = []history.BatchRPC{history.AdmitBatch, history.AdmitMany}[i/2%2] // each has clients that time out
+			twin.BatchRPC = mine.BatchRPC
 		}
 		if i < n.Roaming && i%4 == 1 {
 			mine.Total = 400 * time.Millisecond

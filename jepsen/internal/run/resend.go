@@ -90,7 +90,7 @@ func resendAll(ctx context.Context, h *harness, ops []*history.Operation) (map[s
 // resend retries a request for a few seconds until it gets a verdict. If an attempt ends with an unknown outcome, it sets
 // op.MayLinger: a later attempt may then return the stored verdict of that attempt, which is no violation.
 func resend(ctx context.Context, c *caller.Caller, at int, op *history.Operation) history.Response {
-	r := caller.Request{ID: op.Request, TimeMS: op.RequestTimeMS}
+	r := caller.RequestOf(op)
 	var a history.Response
 	for range 50 {
 		a = c.Once(ctx, at, r, &op.Spec)

@@ -154,7 +154,9 @@ func (a *Admissions) learn(ctx context.Context, op *history.Operation) {
 	if a.Insist != nil && op.Answer.Outcome == history.Unknown {
 		resender := a.Insist()
 		a.resending.Go(func() {
-			resender.Do(ctx, caller.Request{ID: op.Request, TimeMS: op.RequestTimeMS, Twin: true}, op.Spec)
+			request := caller.RequestOf(op)
+			request.Twin = true
+			resender.Do(ctx, request, op.Spec)
 		})
 	}
 	if op.Answer.Outcome == history.OK && op.Answer.Operator != 0 {
