@@ -105,6 +105,10 @@ func checkAdmissions(ctx context.Context, dir string, s *Summary) error {
 		return err
 	}
 	s.add(linear)
+	for _, rpc := range []history.BatchRPC{history.AdmitBatch, history.AdmitMany} {
+		name := checker.ItemsOf(rpc)
+		s.count(name+" checked for linearizability", float64(linear.Figures[name]), setting.Seconds)
+	}
 	return nil
 }
 
