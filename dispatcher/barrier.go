@@ -149,7 +149,10 @@ func (bp *barrierPassage) tryWriteBarrier(hard, soft context.Context, p permissi
 			if bp.batch.barrier.event != nil {
 				defer bp.activity.alter(bp.node.elapsed())()
 			}
-			var err error
+			unfit, err := bp.hasLaterRows(ctx)
+			if err != nil || unfit {
+				return err
+			}
 			recorded, err = bp.sink.writer.WriteDDL(ctx, ddl, a.allow)
 			return err
 		})
@@ -187,7 +190,7 @@ func (bp *barrierPassage) ddl(p permission) DDL {
 	default:
 		ddl.Change = event.Change.Without(p.spared)
 	}
-	if bp.copy.plain {
+	if bp.copy.plain != nil {
 		ddl.Change = ddl.Change.Plain()
 	}
 	return ddl

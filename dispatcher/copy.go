@@ -18,7 +18,7 @@ type spanCopy struct {
 	sink *sinkConn
 
 	tracker ReplicaWriter // the writer, if it stores the gaps
-	plain   bool          // the source needs gaps, and the sink stores none; see plaincopy.go
+	plain   CopySource    // the source, if it needs gaps and the sink stores none; see plaincopy.go
 	resumer CopyResumer   // the writer of a plain sink, if it is one
 	gaps    []Gap         // the span's gaps as of the time when the source was opened
 	copied  int           // rows read by the copy
@@ -26,7 +26,7 @@ type spanCopy struct {
 }
 
 // isPaged reports whether the source is given the span's gaps.
-func (c *spanCopy) isPaged() bool { return c.tracker != nil || c.plain }
+func (c *spanCopy) isPaged() bool { return c.tracker != nil || c.plain != nil }
 
 // resumes reports whether the sink knows how far a copy has come.
 func (c *spanCopy) resumes() bool { return c.tracker != nil || c.resumer != nil }

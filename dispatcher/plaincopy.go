@@ -83,11 +83,8 @@ func (c *spanCopy) deriveGaps(ctx context.Context, written fsm.Position) ([]Gap,
 	return []Gap{gap}, nil
 }
 
-// forSink returns a batch as the sink takes it. A plain sink gets all rows in Changes, and a cursor in place of the copy's progress.
-func (c *spanCopy) forSink(b Batch) (Batch, error) {
-	if !c.plain {
-		return b, nil
-	}
+// plainBatch returns a batch as a plain sink takes it: with all rows in Changes, and a cursor in place of the copy's progress.
+func (c *spanCopy) plainBatch(b Batch) (Batch, error) {
 	if b.Copy != nil && b.Copy.Gap.After != "" {
 		gap := b.Copy.Gap
 		text, _ := json.Marshal(copyCursor{ // it cannot fail
@@ -114,7 +111,7 @@ func (c *spanCopy) forSink(b Batch) (Batch, error) {
 // checkBarrier rejects a barrier that would open a gap at a plain sink. The table's own dispatchers do that, before they arrive at
 // it, so that neither the sink nor an administrator can pass the barrier without the copy.
 func (c *spanCopy) checkBarrier(event *Event) error {
-	if !c.plain || c.work.Trigger {
+	if c.plain == nil || c.work.Trigger {
 		return nil
 	}
 	own := tableOf(c.work)
@@ -132,7 +129,7 @@ func (c *spanCopy) checkBarrier(event *Event) error {
 
 // explainCopyNeeded gives the remedy to a failure that only a new copy of the table would cure.
 func (c *spanCopy) explainCopyNeeded(end *exitStatus) {
-	if !c.plain || (end.reason != ReasonCopyNeeded && end.reason != ReasonCopyDeferred) {
+	if c.plain == nil || (end.reason != ReasonCopyNeeded && end.reason != ReasonCopyDeferred) {
 		return
 	}
 	end.reason = ReasonCopyNeeded

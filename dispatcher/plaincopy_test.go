@@ -5,7 +5,9 @@ package dispatcher_test
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -20,11 +22,12 @@ import (
 
 // plainSink keeps the column v of each table in memory, and implements no optional interface.
 type plainSink struct {
-	mu       sync.Mutex
-	rows     map[string]map[string]string // by table and id
-	resume   map[string]fsm.Position
-	barriers []string
-	onWrite  func(rowsInTable int) error
+	mu         sync.Mutex
+	rows       map[string]map[string]string // by table and id
+	resume     map[string]fsm.Position
+	barriers   []string
+	syncPoints map[uint64]string // the value of row 1 of table a at each
+	onWrite    func(rowsInTable int) error
 }
 
 type plainWriter struct {
@@ -56,7 +59,7 @@ func (w plainWriter) Write(_ context.Context, b dispatcher.Batch, _ func() error
 	for _, c := range b.Changes {
 		delete(rows, c.PK[0].Value.Text)
 		if c.Op == dispatcher.OpUpsert {
-			rows[c.PK[0].Value.Text] = c.Columns[1].Value.Text
+			rows[c.PK[0].Value.Text] = c.Columns[slices.IndexFunc(c.Columns, func(c dispatcher.Column) bool { return c.Name == "v" })].Value.Text
 		}
 	}
 	w.resume[w.table] = b.Resume
@@ -70,11 +73,15 @@ func (w plainWriter) Write(_ context.Context, b dispatcher.Batch, _ func() error
 
 func (w plainWriter) WriteDDL(ctx context.Context, ddl dispatcher.DDL, allow func() error) (bool, error) {
 	c := &ddl.Change
-	if c.Kind == schema.KindUnsupported || c.Kind == schema.KindNothing {
+	if ddl.Statement != "" && (c.Kind == schema.KindUnsupported || c.Kind == schema.KindNothing) {
 		return w.RowsOnly.WriteDDL(ctx, ddl, allow)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if ddl.Key.Position.Stage == fsm.StageSyncPoint {
+		w.syncPoints[ddl.Key.Position.TS] = w.rows["a"]["1"]
+		return false, nil
+	}
 	w.barriers = append(w.barriers, fmt.Sprint(c.Kind, " ", c.Tables))
 	if c.Kind == schema.KindTruncate || c.Kind == schema.KindDrop {
 		for _, table := range c.Tables {
@@ -96,7 +103,8 @@ func newPlainRig(t *testing.T, statements ...string) plainRig {
 	source, err := postgres.New(postgres.Config{})
 	require.NoError(t, err)
 	sink := &plainSink{
-		rows: map[string]map[string]string{}, resume: map[string]fsm.Position{}, onWrite: func(int) error { return nil },
+		rows: map[string]map[string]string{}, resume: map[string]fsm.Position{}, syncPoints: map[uint64]string{},
+		onWrite: func(int) error { return nil },
 	}
 	r.Stop()
 	r.Generation = dispatcher.StartGeneration(t, r.generation, nil, source, sink)
@@ -191,6 +199,51 @@ func TestPlainSinkStopsWhereATableNeedsANewCopy(t *testing.T) {
 	r.requireEqual("b")
 	r.must(&fsm.AddTables{Changefeed: r.name, Start: r.now(), Tables: []fsm.TableSpec{{Schema: "public", Name: "a"}}})
 	r.requireEqual("a", "b")
+}
+
+func TestPlainSinkGetsNoSyncPointWithLaterRows(t *testing.T) {
+	t.Parallel()
+	const every = 1 << 16
+	r := newPlainRig(t, "DROP TABLE a",
+		"CREATE TABLE a (id int PRIMARY KEY, n int, v text GENERATED ALWAYS AS (n::text) STORED)", "INSERT INTO a VALUES (1, 0)")
+	var changedAt []fsm.Position // a position after each update
+	update := func() {
+		r.exec("UPDATE a SET n = n + 1")
+		changedAt = append(changedAt, r.now())
+		r.exec(fmt.Sprintf("SELECT pg_logical_emit_message(true, 'pad', repeat('x', %d))", 3*every))
+	}
+	backlog := func(start func()) {
+		for range 3 {
+			update()
+		}
+		start()
+		r.requireEqual("a")
+	}
+	anchor, err := postgres.CreateTrackedSlot(t.Context(), r.uri, r.slot, postgres.Setup{}, nil)
+	require.NoError(t, err)
+	backlog(func() { // the copy is newer than these sync points
+		r.must(&fsm.CreateChangefeed{
+			Name: r.name, Source: r.uri, Sink: "plain:", SinkFenced: true, Start: anchor.Start, SyncPointEvery: every,
+			Tables: []fsm.TableSpec{{Schema: "public", Name: "a"}},
+		})
+	})
+	r.must(&fsm.PauseChangefeed{Name: r.name})
+	r.awaitOperators()
+	backlog(func() { r.must(&fsm.ResumeChangefeed{Name: r.name}) }) // the lookups are
+	update()
+	r.requireEqual("a")
+
+	r.plain.mu.Lock()
+	defer r.plain.mu.Unlock()
+	require.Contains(t, slices.Collect(maps.Values(r.plain.syncPoints)), "7", "the sync points go on once the table has caught up")
+	for ts, value := range r.plain.syncPoints {
+		// The next update begins after the padding, which is longer than the interval.
+		n, err := strconv.Atoi(value)
+		require.NoError(t, err)
+		if n > 1 {
+			require.Greater(t, ts, changedAt[n-2].TS+3*every, "the sync point is before update %d", n)
+		}
+	}
 }
 
 // Release 0.7.0 gave a custom sink a wal2json anchor, although its URI named no plug-in.

@@ -22,6 +22,8 @@ type sourceConn struct {
 	timeline Timeline
 	released chan fsm.Position // the latest watermark, up to which the source may discard its log
 
+	notedUnfit uint64 // the last sync point that noteLaterRows has ruled out
+
 	preparing sync.WaitGroup // see prepareRead
 }
 

@@ -157,11 +157,13 @@ func (w *worker) openSink(ctx context.Context) *exitStatus {
 	if end != nil {
 		return end
 	}
-	w.copy.plain = track && !sink.Properties().TracksCopies
-	track = track && !w.copy.plain
 	source, err := w.node.cfg.Sources(work.Source)
 	if err != nil {
 		return exitStatusOf(err, ReasonSource)
+	}
+	if track && !sink.Properties().TracksCopies {
+		w.copy.plain, _ = source.(CopySource)
+		track = false
 	}
 	prober, _ := source.(LockProber)
 	sw, err := sink.Open(ctx, SinkSpec{
@@ -186,7 +188,7 @@ func (w *worker) openSink(ctx context.Context) *exitStatus {
 	if track {
 		w.copy.tracker = w.sink.replica
 	}
-	if w.copy.plain {
+	if w.copy.plain != nil {
 		w.copy.resumer, _ = sw.(CopyResumer)
 	}
 	w.copy.negotiateStaging(source)

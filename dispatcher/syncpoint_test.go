@@ -31,6 +31,37 @@ func TestASyncPointInsideATransactionIsNotRecorded(t *testing.T) {
 	}
 }
 
+type notingSource struct {
+	trackingSource
+	noted *[]uint64
+}
+
+func (s notingSource) NoteReadUpTo(_ context.Context, _ SourceSpec, ts uint64) error {
+	*s.noted = append(*s.noted, ts)
+	return nil
+}
+
+func TestTheSourceLearnsOfAPlainSinksLaterRowsOnceForEachSyncPoint(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lookup := func(ts, readUpTo uint64) Transaction {
+			changed := tx(ts, 1)
+			changed.Changes[0].ReadUpTo, changed.Copy = readUpTo, &CopyProgress{} // which ends the batch
+			return changed
+		}
+		w := newWorld(Transaction{Position: rowsAt(1), Copy: &CopyProgress{Done: true, ReadUpTo: 150}}, lookup(2, 200), lookup(3, 201))
+		var noted []uint64
+		r := newRig(t, w, func(c *Config) {
+			c.Sources = func(string) (Source, error) { return notingSource{trackingSource{fakeSource{w}}, &noted}, nil }
+		})
+		o := startOrder(2, 51)
+		o.Work.SyncPointEvery = 100
+		r.leader.order(o)
+		pass(time.Second)
+		require.NoError(t, r.stop())
+		require.Equal(t, []uint64{101, 201}, noted)
+	})
+}
+
 // trackingSource, trackingSink and trackingWriter make the fake world track copies.
 type (
 	trackingSource struct{ fakeSource }
@@ -45,6 +76,9 @@ func (trackingSource) TracksCopies(context.Context, SourceSpec) (bool, error) { 
 
 func (trackingSource) RequestSwap(context.Context, SourceSpec, []TableName) error { return nil }
 func (trackingSource) Timeline(context.Context, SourceSpec) (Timeline, error)     { return nil, nil }
+
+func (trackingSource) NoteReadUpTo(context.Context, SourceSpec, uint64) error       { return nil }
+func (trackingSource) ReadUpTo(context.Context, SourceSpec, string) (uint64, error) { return 0, nil }
 
 func (s trackingSink) Open(ctx context.Context, spec SinkSpec) (SpanWriter, error) {
 	s.opened <- spec

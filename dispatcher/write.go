@@ -190,11 +190,17 @@ func (r *replicator) write(hard, soft context.Context) *exitStatus {
 
 // send gives the batch to the writer, in the form that the writer takes.
 func (r *replicator) send(ctx context.Context, b Batch, allow func() error) error {
-	b, err := r.copy.forSink(b)
+	if r.copy.plain == nil {
+		return r.sink.writer.Write(ctx, b, allow)
+	}
+	plain, err := r.copy.plainBatch(b)
 	if err != nil {
 		return err
 	}
-	return r.sink.writer.Write(ctx, b, allow)
+	if err := r.source.noteLaterRows(ctx, &plain, b.Copy); err != nil {
+		return err
+	}
+	return r.sink.writer.Write(ctx, plain, allow)
 }
 
 func (r *replicator) markWritten(b Batch, streamed int) {

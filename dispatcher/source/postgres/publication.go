@@ -44,6 +44,9 @@ type publicationNote struct {
 	Withheld    []fsm.TableRef `json:"withheld,omitempty"`
 	// Incarnations shows whether the server has gone back in time; see restore.go.
 	Incarnations incarnations `json:"incarnations,omitempty"`
+	// A custom sink may have rows that are newer than the sync points of Schedule before ReadUpTo; see readupto.go.
+	ReadUpTo uint64 `json:"read_up_to,omitempty"`
+	Schedule string `json:"schedule,omitempty"`
 }
 
 // exists is false for the zero note.
@@ -99,6 +102,22 @@ func updateNote(ctx context.Context, conn *pgconn.PgConn, name string, change fu
 	change(&note)
 	return alterPublication(ctx, conn, "COMMENT ON PUBLICATION "+quote(name)+" IS "+literal(note.String()),
 		"create_publication", name, note.String())
+}
+
+// commitNote is updateNote in a transaction of its own.
+func commitNote(ctx context.Context, conn *pgconn.PgConn, name string, change func(*publicationNote)) error {
+	return retryLocks(ctx, conn, func() error {
+		// Other dispatchers wait for this transaction, so neither a standby nor a paused agent may hold it up.
+		const begin = "BEGIN; SET LOCAL synchronous_commit = local; SET LOCAL idle_in_transaction_session_timeout = '5s'"
+		if _, err := querySimple(ctx, conn, begin); err != nil {
+			return err
+		}
+		err := updateNote(ctx, conn, name, change)
+		if _, endErr := querySimple(ctx, conn, "COMMIT"); err == nil { // after an error, this rolls back
+			err = endErr
+		}
+		return err
+	})
 }
 
 // pgoutputFrom returns the ts from which an anchor's changefeed reads pgoutput: 0 if it always has, the position of its
