@@ -33,6 +33,14 @@ func TestEquivalentCommandLines(t *testing.T) {
 	require.Contains(t, run(t, shop(), "-o", "json", "nosuch").stderr, `"summary":"Unknown command nosuch`)
 }
 
+func TestANumberWithALeadingZeroIsNotReadAsOctal(t *testing.T) {
+	for _, line := range []string{"dispatcher list --limit 010", "changefeed update shop --sync-point-every=010"} {
+		got := run(t, shop(), strings.Fields(line)...)
+		require.Equal(t, ExitUsage, got.code, line)
+		require.Contains(t, got.stderr, `"010" is not a decimal integer`)
+	}
+}
+
 func TestEveryConnectionFlagIsGlobal(t *testing.T) {
 	for _, f := range kong.Must(&call.Connection{}, kong.NoDefaultHelp()).Model.Flags {
 		require.Equal(t, map[bool]int{true: 1, false: 2}[f.IsBool()], globalFlags["--"+f.Name], f.Name)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/weir-project/weir/cmd/weir/internal/cli/changefeed"
 	"github.com/weir-project/weir/cmd/weir/internal/cli/cluster"
 	"github.com/weir-project/weir/cmd/weir/internal/cli/group"
+	"github.com/weir-project/weir/cmd/weir/internal/configfile"
 	"github.com/weir-project/weir/cmd/weir/internal/dev"
 )
 
@@ -81,8 +83,22 @@ func newParser(x *call.Call, args []string) (*kong.Kong, error) {
 		kong.Vars{"dev_port": strconv.Itoa(dev.DefaultPort)},
 		kong.Bind(x),
 		kong.KindMapper(reflect.String, kong.MapperFunc(decodeString)),
+		decimal[int](), decimal[int32](), decimal[int64](), decimal[uint](), decimal[uint16](), decimal[uint32](), decimal[uint64](),
 	)
 }
+
+// decimal makes the flags of an integer type refuse a leading zero, because kong would read 010 as 8.
+func decimal[T any]() kong.Option {
+	standard := kong.NewRegistry().RegisterDefaults().ForType(reflect.TypeFor[T]())
+	return kong.TypeMapper(reflect.TypeFor[T](), kong.MapperFunc(func(ctx *kong.DecodeContext, target reflect.Value) error {
+		if text, isText := ctx.Scan.Peek().Value.(string); isText && octal.MatchString(text) {
+			return configfile.CheckInteger(text)
+		}
+		return standard.Decode(ctx, target)
+	}))
+}
+
+var octal = regexp.MustCompile(`^[+-]?0[\d_]`)
 
 // decodeString accepts any letter case in a value that has fixed choices.
 func decodeString(ctx *kong.DecodeContext, target reflect.Value) error {
