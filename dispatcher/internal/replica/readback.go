@@ -168,7 +168,8 @@ func (r *readBack) State(ctx context.Context, table fsm.TableRef) (state verify.
 		case "", dispatcher.ReasonCopyNeeded, dispatcher.ReasonCopyDeferred:
 			state.Incomplete = &verify.ObstacleError{Reason: verify.ReasonCopying, Detail: "the table is being copied", Temporary: true}
 		default:
-			state.Incomplete = &verify.ObstacleError{Reason: g.Reason, Detail: "the table is skipped: " + g.Detail}
+			// The gap's detail can quote a row, and readers may wait for a changefeed.
+			state.Incomplete = &verify.ObstacleError{Reason: g.Reason, Detail: "the table is skipped, and weir changefeed get shows why"}
 			return state, err
 		}
 	}
