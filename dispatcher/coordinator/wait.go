@@ -82,11 +82,8 @@ func (c *coordinator) lacking(ctx context.Context, view *fsm.View, name string, 
 	if feed.Watermark.Less(at) {
 		return c.describeLag(ctx, view, feed), host.PollPeriod, verification.CheckRunning(view, feed)
 	}
-	if !feeduri.BuiltInSink(feed.Sink) { // no agent can read it, so only its dispatchers tell of a skipped table
-		if h := c.health(ctx, view, feed); h.GetReason() == health.ReasonTableSkipped {
-			return "", 0, apierror.TaskFailure(health.ReasonTableSkipped, "%s", h.GetDetail())
-		}
-		return c.differing(ctx, view, feed)
+	if !feeduri.BuiltInSink(feed.Sink) {
+		return c.lackingAtCustomSink(ctx, view, feed)
 	}
 	task := verification.ReadBackTask(view, feed, weirv1.TaskKind_TASK_KIND_CHECK_POSITION)
 	task.Start = nodewire.FromPosition(at)
@@ -114,6 +111,29 @@ func (c *coordinator) lacking(ctx context.Context, view *fsm.View, name string, 
 		lacks += "; " + h.GetReason() + ": " + h.GetDetail()
 	}
 	return lacks, sinkPollPeriod, verification.CheckRunning(view, feed)
+}
+
+// lackingAtCustomSink is the part of lacking for a sink that no agent can read. Only its dispatchers tell of a skipped table, and only
+// the marks of reconciliations tell of a doubt.
+func (c *coordinator) lackingAtCustomSink(ctx context.Context, view *fsm.View, feed fsm.Changefeed) (lacks string, pause time.Duration, err error) {
+	if h := c.health(ctx, view, feed); h.GetReason() == health.ReasonTableSkipped {
+		return "", 0, apierror.TaskFailure(health.ReasonTableSkipped, "%s", h.GetDetail())
+	}
+	lacks, pause, err = c.differing(ctx, view, feed)
+	if err != nil {
+		return "", 0, err
+	}
+	view, err = c.host.LeaderView() // a round may have marked a table meanwhile
+	if err != nil {
+		return "", 0, err
+	}
+	for t := range view.Tables(feed.ID) {
+		if t.Difference.At != 0 && !t.Dropping {
+			why := health.Unverifiable(feed.Name, fsm.TableRef{Schema: t.Schema, Name: t.Name})
+			return "", 0, apierror.TaskFailure(inspection.ReasonUnverified, "%s", why.Problem()).Next("%s", why.NextStep)
+		}
+	}
+	return lacks, pause, nil
 }
 
 // differing is the part of lacking that compares the changefeed's tables with the catalogs.

@@ -26,7 +26,13 @@ func TestReplicatesPostgreSQLThroughPgoutputAndResumesACopy(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "embed")
 	out, err := exec.Command("go", "build", "-o", program).CombinedOutput()
 	require.NoError(t, err, "%s", out)
-	at := database.New(t, database.Logical)
+	server, err := database.StartWith(t.Context(), database.Logical, database.Options{Crashable: true})
+	if err != nil {
+		database.SkipOrFail(t, err)
+	}
+	defer func() { require.NoError(t, server.Stop()) }()
+	at, err := server.Create(t.Context(), "shop")
+	require.NoError(t, err)
 	db, err := at.Open()
 	require.NoError(t, err)
 	defer func() { _ = db.Close() }()
@@ -98,5 +104,33 @@ func TestReplicatesPostgreSQLThroughPgoutputAndResumesACopy(t *testing.T) {
 	require.Equal(t, want, have)
 
 	require.Contains(t, weir(2, "table", "copy", "shop", "--table", "t"), "UNSUPPORTED_SINK")
+
+	// Weir can neither verify nor copy this sink, so it reports each doubt until the user has decided.
+	requireDoubt := func() {
+		t.Helper()
+		require.Contains(t, weir(3, "changefeed", "wait", "shop", "--for", "60s"), "REPLICA_UNVERIFIED")
+		require.Contains(t, weir(0, "changefeed", "get", "shop"), "weir changefeed update shop --verify-every 0")
+	}
+	execute("ALTER EVENT TRIGGER weir_tables_rewrite DISABLE; ALTER EVENT TRIGGER weir_tables DISABLE;" +
+		"ALTER TABLE t ALTER y TYPE float8 USING y + 1; ALTER EVENT TRIGGER weir_tables_rewrite ENABLE ALWAYS; ALTER EVENT TRIGGER weir_tables ENABLE ALWAYS")
+	requireDoubt()
+	weir(0, "changefeed", "update", "shop", "--verify-every", "0")
+	weir(0, "changefeed", "wait", "shop", "--for", "60s")
+
+	require.NoError(t, server.Crash(t.Context()))
+	requireDoubt()
+	weir(0, "table", "drop", "shop", "--table", "t")
+	require.NoError(t, os.Remove(replica.path))
+	weir(0, "table", "add", "shop", "--table", "t")
+	weir(0, "changefeed", "wait", "shop", "--for", "60s")
+	table, err = replica.read()
+	require.NoError(t, err)
+	require.Len(t, table.Rows, rows-2)
+
+	execute("ALTER EVENT TRIGGER weir_tables DISABLE; ALTER TABLE t ADD r regclass; ALTER EVENT TRIGGER weir_tables ENABLE ALWAYS")
+	requireDoubt()
+	weir(0, "changefeed", "update", "shop", "--verify-every", "0")
+	weir(0, "changefeed", "wait", "shop", "--for", "60s")
+	require.Contains(t, weir(0, "changefeed", "get", "shop"), "CHANGE_UNDETECTED")
 	weir(0, "changefeed", "remove", "shop")
 }

@@ -11,6 +11,8 @@ import (
 	"github.com/weir-project/weir/internal/base/clip"
 )
 
+const mayDiffer = "may differ from its source"
+
 // checkCatalogs lists the differences that reconciliations could not repair. If only is set, it lists those of that table.
 func (e *evaluation) checkCatalogs(only *fsm.Table) {
 	// A source that has lost changes may lack a table whose replica has the only copy of its rows, so nobody may be told to drop that.
@@ -43,7 +45,7 @@ func (e *evaluation) differenceConcern(f *inspection.Finding) Concern {
 	if f.Reason != inspection.ReasonNotReconciled {
 		predicates := map[string]string{
 			inspection.ReasonNotReplicated: "is not replicated", inspection.ReasonLeftOver: "is left over at the sink",
-			inspection.ReasonUnverified: "may differ from its source",
+			inspection.ReasonUnverified: mayDiffer, "CHANGE_UNDETECTED": mayDiffer, "SINK_DENIED": mayDiffer,
 		}
 		c = e.tableConcern(fsm.Table{Schema: f.Table.Schema, Name: f.Table.Name}, cmp.Or(predicates[f.Reason], "differs from its source"), "")
 		c.Command, c.Statement = f.Command, f.Statement

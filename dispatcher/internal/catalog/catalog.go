@@ -41,6 +41,8 @@ type Source struct {
 	// Recovery is a position after the server's last crash recovery, or 0 if none is known. The server may have been restored then,
 	// so rows that were read before it are in doubt.
 	Recovery uint64
+	// Incarnations identifies the server's starts since that recovery, oldest first. A restored server lacks those after its snapshot.
+	Incarnations []uint64
 }
 
 // Table is a table at the source.
@@ -83,6 +85,8 @@ type Details struct {
 	RebuiltAt uint64
 	// Unlogged is a hash of the definition if that is not the last logged one, and otherwise 0.
 	Unlogged uint32
+	// NamesObjects is set if a column has the type regclass or a similar one, whose values change without a write.
+	NamesObjects bool
 	// Filled is set if some column has a value for old rows that is stored only in the catalog. VACUUM FULL then alters that column.
 	Filled bool
 	// Altered is set if a column has changed since the cursor, and DroppedUnlogged if one was dropped without being logged.
@@ -138,6 +142,8 @@ type Replica struct {
 	CountsTruncations bool
 	// HidesTruncation is set if emptying the table may cause no doubt.
 	HidesTruncation bool
+	// HidesTriggers is set if the sink's account would not see a trigger that changes its rows.
+	HidesTriggers bool
 	// AlteredAt is the ts of its last barrier, and RewrittenAt that of the last one that has copied or truncated it, or changed a type.
 	AlteredAt, RewrittenAt uint64
 	// ConfirmedAt is the ts of the last barrier that has replaced all its rows, or the last [Source.Recovery] that was accepted.

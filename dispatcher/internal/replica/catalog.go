@@ -42,6 +42,8 @@ type sinkCatalog struct {
 	// outdated has the registrations that have changed while the outlines were read. begun is the last barrier in the journal.
 	outdated map[string]registration
 	begun    fsm.Position
+	// seesTriggers is nil if the database hides none.
+	seesTriggers func(table string) bool
 }
 
 // Catalog implements [verify.Sink]. The number of its round trips does not depend on that of the tables.
@@ -69,6 +71,12 @@ func (r *readBack) Catalog(ctx context.Context) (catalog.Sink, error) {
 	}
 	for name, outline := range outlines {
 		c.outlines[r.db.FoldTable(name)] = outline
+	}
+	if r.db.SeesTriggers != nil {
+		c.seesTriggers, err = r.db.SeesTriggers(ctx, r.conn)
+		if err != nil {
+			return nil, err
+		}
 	}
 	return c, c.findOwnChanges(ctx, r.owner.Run)
 }
@@ -130,6 +138,7 @@ func (c *sinkCatalog) Replica(table fsm.TableRef) (r catalog.Replica) {
 	r.Written = r.Claimed && len(registered.key) > 0
 	if outline := c.outlines[name]; outline != nil {
 		r.Exists, r.ID, r.File, r.Version = true, outline.ID, outline.File, c.version(name)
+		r.HidesTriggers = c.seesTriggers != nil && !c.seesTriggers(c.db.nameOf(table))
 		c.describeIdentity(name, &r)
 	}
 	return r

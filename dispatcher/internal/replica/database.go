@@ -92,6 +92,9 @@ type Database struct {
 	// ReserveTraits, if set, keeps the database from giving the traits of an existing table to a later one.
 	ReserveTraits func(ctx context.Context, tx sqltoken.Tx) error
 
+	// SeesTriggers, if set, returns a function that says whether the account may see the triggers of a table.
+	SeesTriggers func(ctx context.Context, tx sqltoken.Tx) (func(table string) bool, error)
+
 	// Partitions is nil if the database keeps each partition as an unrelated table.
 	Partitions Partitions
 	// Rebuilder is set for a database without transactional DDL.

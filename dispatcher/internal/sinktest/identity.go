@@ -17,17 +17,22 @@ import (
 // withCatalog calls use with the snapshot that a reconciliation would take.
 func (p *Fixture) withCatalog(t *testing.T, use func(catalog.Sink)) {
 	t.Helper()
-	reader, ok := p.Sink(t, Hooks{}).(interface {
-		ReadBack(ctx context.Context, uri string, owner verify.Owner, use func(verify.Sink) error) error
-	})
-	require.True(t, ok)
-	require.NoError(t, reader.ReadBack(t.Context(), p.URI, verify.Owner{Cluster: "c1", Changefeed: "shop", Run: 1}, func(sink verify.Sink) error {
+	p.readBack(t, func(sink verify.Sink) error {
 		snapshot, err := sink.Catalog(t.Context())
 		if err == nil {
 			use(snapshot)
 		}
 		return err
-	}))
+	})
+}
+
+func (p *Fixture) readBack(t *testing.T, use func(verify.Sink) error) {
+	t.Helper()
+	reader, ok := p.Sink(t, Hooks{}).(interface {
+		ReadBack(ctx context.Context, uri string, owner verify.Owner, use func(verify.Sink) error) error
+	})
+	require.True(t, ok)
+	require.NoError(t, reader.ReadBack(t.Context(), p.URI, verify.Owner{Cluster: "c1", Changefeed: "shop", Run: 1}, use))
 }
 
 // Describe returns what a reconciliation would find of a replica in schema public.

@@ -32,7 +32,7 @@ func (s *server) dialect() *replica.Database {
 		IsTableFailure: func(err error) bool { return isPermanent(err) || isDenied(err) }, IsDenied: isDenied, RecordsTypes: true,
 		RetryStatement: retryStatement, IsTimeout: func(err error) bool { return hasErrorNumber(err, statementTimeout) },
 		Rebuilder: rebuilder{}, IsConflict: func(err error) bool { return hasErrorNumber(err, duplicateEntry) },
-		StoresBase: func(declared, _ string) bool { return !isText(declared) },
+		StoresBase: func(declared, _ string) bool { return !isText(declared) }, SeesTriggers: seesTriggers,
 		Incarnation: "SELECT concat('created ', coalesce(max(create_time), '')) FROM information_schema.tables " +
 			"WHERE table_schema = DATABASE() AND table_name = ?",
 		MetadataExists: "SELECT count(*) > 0 FROM information_schema.tables WHERE table_schema = DATABASE() AND table_name = ?",

@@ -2,10 +2,11 @@ package mysql
 
 import (
 	"context"
-	"database/sql"
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/weir-project/weir/fence/sqltoken"
 )
 
 // The server hides a table's triggers from an account without the privilege TRIGGER, and they still fire. No statement tests that
@@ -23,7 +24,13 @@ type triggerGrants struct {
 
 func (g triggerGrants) covers(table string) bool { return g.onAll || slices.Contains(g.tables, table) }
 
-func readTriggerGrants(ctx context.Context, conn *sql.Conn) (triggerGrants, error) {
+// seesTriggers implements [replica.Database.SeesTriggers].
+func seesTriggers(ctx context.Context, conn sqltoken.Tx) (func(table string) bool, error) {
+	grants, err := readTriggerGrants(ctx, conn)
+	return grants.covers, err
+}
+
+func readTriggerGrants(ctx context.Context, conn sqltoken.Tx) (triggerGrants, error) {
 	var database string
 	if err := conn.QueryRowContext(ctx, "SELECT DATABASE()").Scan(&database); err != nil {
 		return triggerGrants{}, err

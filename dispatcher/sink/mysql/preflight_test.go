@@ -11,6 +11,8 @@ import (
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/internal/preflight"
+	"github.com/weir-project/weir/dispatcher/internal/verify"
+	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/jepsen/database"
 )
 
@@ -68,6 +70,26 @@ func TestPreflightRemediesGiveAccess(t *testing.T) {
 			require.Empty(t, check(guest))
 			require.Empty(t, query(t, admin, "SHOW TABLES"), "the check writes nothing")
 		})
+	}
+}
+
+func TestTheCatalogSaysThatTriggersAreHidden(t *testing.T) {
+	admin := database.New(t, database.MariaDB)
+	guest := admin
+	guest.User = admin.Name + "_guest"
+	account := guest.User + "@'127.0.0.1'"
+	query(t, admin, "CREATE TABLE t (id int PRIMARY KEY)")
+	query(t, admin, "CREATE USER "+account)
+	sink, err := New(Config{})
+	require.NoError(t, err)
+	for _, privilege := range []string{"SELECT", "TRIGGER"} {
+		query(t, admin, "GRANT "+privilege+" ON "+admin.Name+".* TO "+account)
+		require.NoError(t, sink.ReadBack(t.Context(), guest.URL(), verify.Owner{}, func(sink verify.Sink) error {
+			snapshot, err := sink.Catalog(t.Context())
+			require.NoError(t, err)
+			require.Equal(t, privilege == "SELECT", snapshot.Replica(fsm.TableRef{Schema: "public", Name: "t"}).HidesTriggers)
+			return nil
+		}))
 	}
 }
 

@@ -95,7 +95,7 @@ func (r *catalogReader) readServer(ctx context.Context) error {
 	}
 	note, err := readAnyNote(ctx, r.conn, r.query.Slot)
 	r.source.HasTriggers, r.source.Pgoutput = r.installed.logsCatalog || r.installed.logsStatements, note.Format != 0
-	r.source.Recovery = note.Incarnations.last().Recovery
+	r.source.Recovery, r.source.Incarnations = note.Incarnations.last().Recovery, note.Incarnations.sinceRecovery()
 	if r.query.Origin == r.source.Origin {
 		r.cursor = parseCatalogCursor(r.query.Cursor)
 	}

@@ -9,13 +9,15 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/internal/catalog"
 	"github.com/weir-project/weir/dispatcher/internal/changelog"
 	"github.com/weir-project/weir/dispatcher/internal/preflight"
 )
 
 // Weir learns of a change from the stream or, if it was not logged, by comparing the catalogs. Three kinds of column allow a replica to
 // differ from its source although neither shows anything, so that health would stay ok. The check looks for them in the source's
-// catalog, and a request cannot add a table with one of the first two. One that joins by itself is skipped before its first copy.
+// catalog, and a request cannot add a table with one of the first two. One that joins by itself is skipped before its first copy,
+// and a reconciliation reports one that gains a column of the first kind.
 const (
 	// riskName is a column of type regclass or a similar one. It stores an oid, but is replicated as the object's name. Renaming
 	// that object changes the value without a write to the row.
@@ -86,6 +88,16 @@ func refuseUndetected(ctx context.Context, conn *pgconn.PgConn, t *table) error 
 	}
 	p := undetectedProblem(dispatcher.TableName(t.ref()), rows[0].at(0))
 	return skipAt(&changelog.Problem{Reason: p.Reason, Text: p.Detail, NextStep: p.Remedy})
+}
+
+// findObjectNames sets [catalog.Details.NamesObjects].
+func (r *catalogReader) findObjectNames(ctx context.Context, tables []*catalog.Table) error {
+	rows, err := queryPrepared(ctx, r.conn,
+		fmt.Sprintf("%s %s AND kind = '%s' AND attrelid = ANY ($1::oid[])", riskyTypes, riskyColumns, riskName), oidArray(tables))
+	for _, row := range rows {
+		r.source.ByID[row.sourceID(0)].Details.NamesObjects = true
+	}
+	return err
 }
 
 func undetectedProblem(name dispatcher.TableName, risk string) preflight.Problem {

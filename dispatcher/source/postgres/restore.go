@@ -99,6 +99,16 @@ func (list incarnations) last() incarnation {
 	return list[len(list)-1]
 }
 
+// sinceRecovery returns the start times of the incarnations that no crash recovery has followed.
+func (list incarnations) sinceRecovery() (started []uint64) {
+	for _, e := range list {
+		if e.Recovery == list.last().Recovery {
+			started = append(started, e.Started)
+		}
+	}
+	return started
+}
+
 // followedBy returns the list with the server's present incarnation. end and anchor are those of the previous one. If the list
 // has the incarnation already, only its continuity is renewed: a server that has kept running has not been restored.
 func (list incarnations) followedBy(now incarnation, end, anchor uint64) incarnations {
@@ -154,26 +164,28 @@ func recordIncarnation(ctx context.Context, conn *pgconn.PgConn, name string, no
 	return writeIncarnation(ctx, conn, name, now)
 }
 
+// recordUnmarked records the incarnation for a reader without a timeline, so that a reconciliation knows of each one that the sink
+// has followed.
+func recordUnmarked(ctx context.Context, conn *pgconn.PgConn, name string) error {
+	note, err := readAnyNote(ctx, conn, name)
+	if err == nil && note.exists() {
+		_, err = recordIncarnation(ctx, conn, name, &note)
+	}
+	if mayNotWrite(err) {
+		return nil
+	}
+	return err
+}
+
 func writeIncarnation(ctx context.Context, conn *pgconn.PgConn, name string, now incarnation) (incarnations, error) {
 	kept, err := singleRow(queryParams(ctx, conn, keptQuery, name))
 	if err != nil {
 		return nil, err
 	}
 	var list incarnations
-	err = retryLocks(ctx, conn, func() error {
-		// Every dispatcher's start waits for this transaction, so neither a standby nor a paused agent may hold it up.
-		const begin = "BEGIN; SET LOCAL synchronous_commit = local; SET LOCAL idle_in_transaction_session_timeout = '5s'"
-		if _, err := querySimple(ctx, conn, begin); err != nil {
-			return err
-		}
-		err := updateNote(ctx, conn, name, func(note *publicationNote) {
-			note.Incarnations = note.Incarnations.followedBy(now, kept.number(0), kept.number(1))
-			list = note.Incarnations
-		})
-		if _, endErr := querySimple(ctx, conn, "COMMIT"); err == nil { // after an error, this rolls back
-			err = endErr
-		}
-		return err
+	err = commitNote(ctx, conn, name, func(note *publicationNote) {
+		note.Incarnations = note.Incarnations.followedBy(now, kept.number(0), kept.number(1))
+		list = note.Incarnations
 	})
 	return list, err
 }

@@ -166,6 +166,9 @@ func (s *Source) Open(ctx context.Context, spec dispatcher.SourceSpec) (r dispat
 			}
 		}
 		slot, err := prepare(ctx, conn, loc, &spec, anchor, found)
+		if err == nil && loc.unmarked {
+			err = recordUnmarked(ctx, conn, anchor)
+		}
 		if err != nil {
 			return err
 		}

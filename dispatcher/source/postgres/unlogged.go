@@ -53,6 +53,9 @@ func (r *catalogReader) readDetails(ctx context.Context) error {
 		}
 		r.source.ByID[row.sourceID(5)].Details = details
 	}
+	if err := r.findObjectNames(ctx, changed); err != nil {
+		return err
+	}
 	return r.readEvidence(ctx, changed)
 }
 

@@ -416,7 +416,7 @@ var catalog = []section{
 			"REPLICA_UNVERIFIED",
 			"Someone has [replaced or rewritten a replica](replication/sink-problems.md#a-replica-was-replaced), or the source has crashed. " +
 				"Weir is comparing the rows.",
-			"Wait.",
+			"Wait, unless it has a [custom sink](replication/uris.md#postgresql-to-a-custom-sink).",
 		},
 		{
 			"REPLICA_LEFT_OVER",

@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"github.com/weir-project/weir/dispatcher/changefeed/inspection"
 	"github.com/weir-project/weir/dispatcher/changefeed/taskreason"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
@@ -62,7 +63,8 @@ func RejectedAt(reason fsm.Reason, facts fsm.Facts, index uint64) error {
 // Classify returns a verdict's status code and class. Most failures at a source or sink mean an invalid request.
 func Classify(v fsm.Verdict) (codes.Code, outcome.Class) {
 	switch v.Code() {
-	case taskreason.NoAgent, taskreason.SlotInUse, taskreason.NotComparable, taskreason.TableSkipped:
+	case taskreason.NoAgent, taskreason.SlotInUse, taskreason.NotComparable, taskreason.TableSkipped,
+		inspection.ReasonUnverified, inspection.ReasonDiffers, inspection.ReasonNotReplicated, inspection.ReasonLeftOver:
 		return codes.FailedPrecondition, outcome.Rejected
 	case taskreason.SourceError, taskreason.Incomplete:
 		return codes.FailedPrecondition, outcome.Fault

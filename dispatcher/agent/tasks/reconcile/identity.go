@@ -14,6 +14,11 @@ import (
 // replica is in doubt, and only a comparison of all its rows can tell a restore from VACUUM FULL. A sample of the rows may show that a
 // replica is wrong, but never that it is right.
 
+const (
+	recoveredCause = "the source has recovered from a crash or was restored from a snapshot"
+	rewrittenCause = "it may have been rewritten at the source without a logged schema change"
+)
+
 // checkIdentity follows the comparison of the definitions.
 func (t *tableCheck) checkIdentity(ctx context.Context) {
 	r := &t.replica
@@ -58,9 +63,9 @@ func (t *tableCheck) predatesRecovery() bool {
 func (t *tableCheck) causeOfDoubt() string {
 	switch {
 	case t.predatesRecovery():
-		return "the source has recovered from a crash or was restored from a snapshot"
+		return recoveredCause
 	case t.rebuilt:
-		return "it may have been rewritten at the source without a logged schema change"
+		return rewrittenCause
 	case t.replica.Doubt != 0:
 		return "someone else has replaced, truncated or rewritten its replica, or a column of it"
 	case t.replica.CountsTruncations:

@@ -28,3 +28,17 @@ func TestTheServersStateHasOnlyCopiedTablesVerified(t *testing.T) {
 	require.True(t, found[0].GetDegrades())
 	require.Contains(t, found[0].GetNextStep(), "GRANT PROCESS")
 }
+
+func TestABlindSpotDegradesHealthWithoutFailingAWait(t *testing.T) {
+	for reason, check := range map[string]tableCheck{
+		"SINK_DENIED":       {table: &catalog.Table{}, replica: catalog.Replica{HidesTriggers: true}},
+		"CHANGE_UNDETECTED": {table: &catalog.Table{Details: &catalog.Details{NamesObjects: true}}},
+	} {
+		check.comparison = &comparison{source: &catalog.Source{}, result: &weirv1.ReconciliationResult{}}
+		check.checkBlindSpots()
+		found := check.result.GetDifferences()
+		require.Len(t, found, 1)
+		require.Equal(t, reason, found[0].GetReason())
+		require.True(t, found[0].GetUnselected())
+	}
+}

@@ -3,7 +3,7 @@
 // the watermark (dispatcher/coordinator/reconciler).
 //
 // membership.go compares the first two lists, replicas.go compares each table with its replica, and identity.go finds replicas that
-// someone has replaced.
+// someone has replaced. customsink.go has the rules for a sink that no agent can read.
 package reconcile
 
 import (

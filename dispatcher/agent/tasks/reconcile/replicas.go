@@ -12,8 +12,11 @@ import (
 	"github.com/weir-project/weir/dispatcher/changefeed/inspection"
 	"github.com/weir-project/weir/dispatcher/changefeed/taskreason"
 	"github.com/weir-project/weir/dispatcher/internal/catalog"
+	"github.com/weir-project/weir/dispatcher/internal/preflight"
+	"github.com/weir-project/weir/dispatcher/internal/replica"
 	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/shellword"
 )
 
 // Comparing a table with its replica takes several queries, so it is done only when one of them has changed. The leader keeps a digest of
@@ -30,9 +33,6 @@ func (c *comparison) canCopy() bool {
 }
 
 func (c *comparison) compareReplicas(ctx context.Context) error {
-	if c.Sink == nil {
-		return nil
-	}
 	for _, t := range c.source.Tables {
 		k := c.known[t]
 		if k == nil {
@@ -42,6 +42,9 @@ func (c *comparison) compareReplicas(ctx context.Context) error {
 		if err := check.run(ctx); err != nil {
 			return err
 		}
+	}
+	if c.Sink == nil {
+		return nil
 	}
 	leftovers, err := c.Sink.Leftovers(ctx, c.source, c.names)
 	for _, l := range leftovers {
@@ -87,10 +90,13 @@ func (t *tableCheck) run(ctx context.Context) error {
 		}
 		update.Checked = t.digest(t.table)
 	}
-	if t.stamp != nil {
+	if t.stamp != nil && t.Sink == nil {
+		t.checkIncarnation()
+	} else if t.stamp != nil {
 		t.checkIdentity(ctx)
 	}
 	update.InOrder = t.table.Details != nil && !t.differs && !t.replica.Incomplete
+	t.checkBlindSpots()
 	if t.differs || t.unfinished || t.rebuilt {
 		update.Checked = 0
 	}
@@ -98,6 +104,24 @@ func (t *tableCheck) run(ctx context.Context) error {
 		t.result.Updates = append(t.result.Updates, update)
 	}
 	return nil
+}
+
+// checkBlindSpots reports what the check rejects in a new table, because it lets a replica differ without any evidence. The rows need
+// not be wrong, so it degrades health, but fails neither a wait nor a verification.
+func (t *tableCheck) checkBlindSpots() {
+	report := func(reason, detail, nextStep, command string) {
+		d := t.difference(weirv1.CatalogAction_CATALOG_ACTION_REPORT, reason, detail)
+		d.NextStep, d.Command, d.Certain, d.Unselected = nextStep, command, true, true
+	}
+	switch {
+	case t.differs, t.replica.Incomplete:
+	case t.replica.HidesTriggers:
+		report(replica.ReasonDenied, "the sink's account lacks the privilege TRIGGER, so a trigger could change the replica unnoticed",
+			"Run the GRANT that the command below prints, and then verify the changefeed.", "weir changefeed check "+shellword.Quote(t.task.GetChangefeed()))
+	case t.table.Details != nil && t.table.Details.NamesObjects:
+		report(preflight.ReasonUndetected, "it has a column of type regclass or a similar one, whose replica misses the rename of an object",
+			"Change the column's type to text, or drop the table from the changefeed with the command below.", t.command("drop", t.name))
+	}
 }
 
 // difference adds one that a new copy would remove.
@@ -122,6 +146,10 @@ func (t *tableCheck) difference(action weirv1.CatalogAction, reason, detail stri
 // may not copy the table, the user may have made the same change at the sink, so its rows decide.
 func (t *tableCheck) evidence(ctx context.Context, action weirv1.CatalogAction, detail string) {
 	if t.differs {
+		return
+	}
+	if t.Sink == nil {
+		t.markUnverifiable(detail)
 		return
 	}
 	if !t.canCopy() {
@@ -154,7 +182,7 @@ func (t *tableCheck) checkUnlogged(ctx context.Context) {
 	vacuumed := d.OnlyAfterRebuild && (isFirst || old.GetFilled())
 	switch {
 	case newFile && d.MayRewrite && !vacuumed:
-		t.evidence(ctx, weirv1.CatalogAction_CATALOG_ACTION_COPY, "it may have been rewritten at the source without a logged schema change")
+		t.evidence(ctx, weirv1.CatalogAction_CATALOG_ACTION_COPY, rewrittenCause)
 	// A logged change after one that was not is computed from an outdated definition, so the return to zero needs a copy too.
 	case d.Unlogged != old.GetUnlogged() && (!isFirst || d.Altered), d.DroppedUnlogged && t.source.HasTriggers:
 		t.evidence(ctx, weirv1.CatalogAction_CATALOG_ACTION_COPY, "it was altered at the source without a logged schema change")
@@ -167,12 +195,15 @@ func (t *tableCheck) checkUnlogged(ctx context.Context) {
 // another of its commands. Unless the barrier of that change has accounted for a rewrite, the rows are in doubt.
 func (t *tableCheck) checkRebuild() {
 	at := t.table.Details.RebuiltAt
-	if at <= max(t.task.GetStart().GetTs(), t.known.GetStart().GetTs(), t.replica.RewrittenAt) || !t.replica.Identified {
-		return
-	}
-	t.stamp.File, t.rebuilt = t.known.GetStamp().GetFile(), true
-	if t.replica.AlteredAt >= at {
-		t.replica.Doubt = catalog.Hash(t.replica.Doubt, t.table.File)
+	switch {
+	case at <= max(t.task.GetStart().GetTs(), t.known.GetStart().GetTs(), t.replica.RewrittenAt):
+	case t.Sink == nil && t.known.GetStamp().GetFile() != 0:
+		t.markUnverifiable(rewrittenCause)
+	case t.replica.Identified:
+		t.stamp.File, t.rebuilt = t.known.GetStamp().GetFile(), true
+		if t.replica.AlteredAt >= at {
+			t.replica.Doubt = catalog.Hash(t.replica.Doubt, t.table.File)
+		}
 	}
 }
 
