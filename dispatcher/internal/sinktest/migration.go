@@ -9,6 +9,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/internal/replica"
+	"github.com/weir-project/weir/dispatcher/internal/verify"
 	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/fsm"
 )
@@ -150,6 +151,13 @@ func migrationSkipsATable(t *testing.T, p *Fixture) {
 	f.Migrate(Step("broken", "broken", Plain+"; a\x00 text", AddColumn("a\x00", "text", "")), keyless)
 	w := f.Follow("u")
 	require.Equal(t, []dispatcher.Gap{{Reason: "NO_KEY", Detail: "add one"}}, Gaps(t, w))
+	p.readBack(t, func(sink verify.Sink) error {
+		state, err := sink.State(t.Context(), public("u").Ref())
+		require.NoError(t, err)
+		require.Equal(t, "NO_KEY", state.Incomplete.Reason)
+		require.NotContains(t, state.Incomplete.Detail, "add one", "a reader's wait would show it")
+		return nil
+	})
 	require.Equal(t, "user", p.rows(t, "u", "name"))
 	require.Equal(t, replica.ReasonColumnName, State(t, broken))
 	require.Contains(t, Gaps(t, broken)[0].Detail, "broken")
