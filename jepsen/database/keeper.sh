@@ -18,6 +18,7 @@ echo $! >"$dir/pid"
 } &
 while wait "$(cat "$dir/pid")"; status=$?; [ -e "$dir/restart" ]; do
 	rm "$dir/restart"
+	sleep 0.3 # PostgreSQL does not start while a killed backend still has its shared memory
 	"$@" </dev/null 3<&- &
 	echo $! >"$dir/pid"
 done

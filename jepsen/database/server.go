@@ -244,8 +244,8 @@ func (s *Server) Crash(ctx context.Context) error {
 	if err := os.WriteFile(filepath.Join(s.Folder, "restart"), nil, 0o600); err != nil {
 		return err
 	}
-	// The pause keeps PostgreSQL from reacting to the death of its first process.
-	if err := errors.Join(s.Freeze(), s.signal(syscall.SIGKILL)); err != nil {
+	// The pause keeps PostgreSQL from reacting to the death of its first process. The second finds a backend that was forked meanwhile.
+	if err := errors.Join(s.Freeze(), s.Freeze(), s.signal(syscall.SIGKILL)); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
