@@ -105,10 +105,10 @@ compatibility: build ## check the newest release's examples, protobuf API, CLI a
 	.ci/compatibility $(ONLY)
 
 .PHONY: jepsen
-jepsen: build ## run replication and a shard group under faults for a few minutes (as root; ARGS=--help lists the longer runs)
+jepsen: build ## run replication, a shard group and generated programs under faults for a few minutes (as root; ARGS=--help lists the longer runs)
 	go run ./jepsen/cmd/jepsen $(or $(ARGS),run --workload barriers --short --time 45s --seed 1)
+	$(if $(ARGS),,go run ./jepsen/cmd/jepsen shard-fencing --short --seed 1)
 	$(if $(ARGS),,go run ./jepsen/cmd/jepsen shard-faults --short --seed 1)
-	$(if $(ARGS),,go run ./jepsen/cmd/jepsen shard-barriers --short --seed 1)
 
 .PHONY: upgrade
 upgrade: build ## upgrade a working cluster from the newest release, roll back and upgrade again (as root)

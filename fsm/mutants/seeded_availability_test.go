@@ -10,7 +10,7 @@ func availabilityBugs() []seededBug {
 			new: "if err := clock.Sleep(ctx, e.shard.Worker().Timers, max(0, 8*time.Second-e.age())); err != nil {\n\t\treturn err\n\t}\n" +
 				"\tpause := backoff{",
 			workload: "workers of a shard group write to PostgreSQL", fault: "moves, kills, pauses and partitions",
-			show: byRun("shard-faults --short", "every shard has a working owner"),
+			show: byRun("shard-fencing --short", "every shard has a working owner"),
 		},
 		{
 			id: "poison-never-isolated", breaks: "a shard that kills its workers is never isolated",

@@ -10,7 +10,7 @@ import (
 	"github.com/weir-project/weir/internal/testing/testflag"
 )
 
-// The Jepsen workload shard-faults leaves a group no time to forget one fault before the next, so that healthy shards and workers
+// The Jepsen workload shard-fencing leaves a group no time to forget one fault before the next, so that healthy shards and workers
 // collect evidence against them. This world has the same faults of workers under fake time.
 func TestWorld_UnrelatedFaultsInQuickSuccession(t *testing.T) {
 	onSite(t, testflag.Seed(), func(s *site) {

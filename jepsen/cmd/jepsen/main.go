@@ -16,6 +16,8 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/weir-project/weir/jepsen/internal/hosts"
+	programs "github.com/weir-project/weir/jepsen/internal/program"
+	"github.com/weir-project/weir/jepsen/internal/programrun"
 	"github.com/weir-project/weir/jepsen/internal/run"
 )
 
@@ -66,28 +68,32 @@ type program struct {
 
 		Time time.Duration `help:"Use small tables, and inject kills, pauses and partitions for this long, as soak does."`
 	} `cmd:"" name:"pg-e2e" help:"Replicate pgbench and a schema with migrations under faults of the sink, kills, pauses and partitions."`
-	Replay      struct{} `cmd:"" help:"Compare state hashes across servers, snapshots and restarts."`
-	FenceFaults struct{} `cmd:"" help:"Partition and pause agents around lease expiry, with each kind of sink database."`
-	Lockout     struct{} `cmd:"" help:"Keep one agent from the source or the sink while it sends heartbeats."`
-	ShardFaults struct {
+	Replay         struct{}        `cmd:"" help:"Compare state hashes across servers, snapshots and restarts."`
+	FenceFaults    struct{}        `cmd:"" help:"Partition and pause agents around lease expiry, with each kind of sink database."`
+	Lockout        struct{}        `cmd:"" help:"Keep one agent from the source or the sink while it sends heartbeats."`
+	ShardFaults    programsCommand `cmd:"" help:"Run generated programs of a shard group under operations and faults, and shrink those that fail (as root)."`
+	PerformProgram struct {
+		Job string `arg:"" type:"existingfile"`
+	} `cmd:"" hidden:""`
+	ShardFencing struct {
 		Time time.Duration `help:"Duration of fault injection. Default: 30m, or one round of faults with --short."`
 	} `cmd:"" help:"Run Go workers, Python workers and weir run in one shard group, under faults and a restore (as root)."`
 	ShardResize struct {
 		Time time.Duration `help:"How long to inject faults. Default: 30m, or one round with --short."`
-	} `cmd:"" help:"Resize an outbox continually under the faults of shard-faults; needs root and PostgreSQL."`
+	} `cmd:"" help:"Resize an outbox continually under the faults of shard-fencing; needs root and PostgreSQL."`
 	ShardFailsafe struct {
 		Time time.Duration `help:"How long to inject faults. Default: 30m, or one round with --short."`
 	} `cmd:"" help:"Run shard-resize in failsafe mode, with outages of the cluster and failovers of PostgreSQL (as root)."`
-	ShardBarriers struct {
-		Time time.Duration `help:"How long to inject faults. Default: 30m, or two small rounds with --short."`
-	} `cmd:"" help:"Publish checkpoints with a group's barriers, under faults and resizes (as root)."`
 	BadWorker struct {
 		Time time.Duration `help:"Duration of the misbehavior. Default: 10m, or 30s with --short."`
 	} `cmd:"" help:"Run a worker that floods the servers beside a healthy group and an administrator (as root)."`
 }
 
-// caseCommand is the command `case NAME`.
-const caseCommand = "case <name>"
+// The commands `case NAME`, and that of a generated program's subprocess.
+const (
+	caseCommand    = "case <name>"
+	performCommand = programrun.PerformCommand + " <job>"
+)
 
 func main() { os.Exit(start(os.Args[1:])) }
 
@@ -110,7 +116,8 @@ func start(args []string) int {
 	if r := &p.Run; command == "run" && run.Scripted(r.Workload) && len(r.Faults)+len(r.Require) == 0 && !r.Aged {
 		command = r.Workload
 	}
-	if slices.Contains([]string{"run", "list", caseCommand, "bad-worker"}, command) || strings.HasPrefix(command, "shard-") {
+	isolated := []string{"run", "list", caseCommand, "bad-worker", "shard-fencing", "shard-resize", "shard-failsafe", performCommand}
+	if slices.Contains(isolated, command) {
 		if code, done := isolate(); done {
 			return code
 		}
@@ -120,15 +127,15 @@ func start(args []string) int {
 	options := &run.Options{
 		Seed: p.Seed, Short: p.Short, Binary: p.Binary, Dir: p.Dir, Keep: p.Keep, Out: os.Stdout,
 		Trials: p.Failover.Trials, Postgres: p.PgE2e.Postgres, Kept: page, Plaintext: p.Plaintext,
-		Time: max(p.PgE2e.Time, p.ShardFaults.Time, p.ShardResize.Time, p.ShardFailsafe.Time, p.ShardBarriers.Time, p.BadWorker.Time),
+		Time: max(p.PgE2e.Time, p.ShardFencing.Time, p.ShardResize.Time, p.ShardFailsafe.Time, p.BadWorker.Time),
 	}
 	err = p.perform(ctx, command, options)
 	switch {
 	case err == nil:
 		return 0
-	case errors.Is(err, run.ErrFailed):
+	case errors.Is(err, run.ErrFailed), errors.Is(err, programrun.ErrFailed):
 		return 1
-	case strings.HasSuffix(command, "<directory>"): // the command works on a saved run, so there is no seed to print
+	case strings.HasSuffix(command, "<directory>"), command == performCommand: // there is no seed to print
 		fmt.Fprintln(os.Stderr, "jepsen:", err)
 		return 1
 	default:
@@ -155,7 +162,12 @@ func (p *program) perform(ctx context.Context, command string, options *run.Opti
 		return run.Compose(ctx, options)
 	case "list":
 		run.List(options)
-		return nil
+		fmt.Println("words of the programs of shard-faults")
+		return programs.Describe(os.Stdout)
+	case "shard-faults":
+		return p.ShardFaults.run(ctx, &p.flags)
+	case performCommand:
+		return programrun.Perform(ctx, p.PerformProgram.Job, os.Stdout)
 	case "check <directory>":
 		return run.Recheck(ctx, options, p.Check.Directory)
 	case "search <directory>":
@@ -169,8 +181,8 @@ func (p *program) perform(ctx context.Context, command string, options *run.Opti
 	}
 	named := map[string]func(context.Context, *run.Options) error{
 		"admit-race": run.AdmitRace, "failover": run.Failover, "pg-e2e": run.Postgres, "replay": run.Replay,
-		"fence-faults": run.FenceFaults, "lockout": run.Lockout, "shard-faults": run.ShardFaults, "bad-worker": run.BadWorker,
-		"shard-resize": run.ShardResize, "shard-failsafe": run.ShardFailsafe, "shard-barriers": run.ShardBarriers,
+		"fence-faults": run.FenceFaults, "lockout": run.Lockout, "shard-fencing": run.ShardFencing, "bad-worker": run.BadWorker,
+		"shard-resize": run.ShardResize, "shard-failsafe": run.ShardFailsafe,
 	}
 	execute, known := named[command]
 	switch {

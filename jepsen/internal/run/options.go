@@ -25,7 +25,7 @@ type Options struct {
 	// Postgres is 18 if the source of pg-e2e is PostgreSQL 18 instead of the system's version.
 	Postgres int
 	// Workload, Faults and Time configure a composed run. Empty Faults selects all available kinds that are not opt-in. Time
-	// also sizes pg-e2e and shard-faults, unless it is zero.
+	// also sizes pg-e2e and shard-fencing, unless it is zero.
 	Workload string
 	Faults   []string
 	Time     time.Duration

@@ -17,7 +17,7 @@ var (
 	_ script = (*postgres)(nil)
 	_ script = (*fenceFaults)(nil)
 	_ script = (*lockout)(nil)
-	_ script = (*shardFaults)(nil)
+	_ script = (*shardFencing)(nil)
 	_ script = (*badWorkerRun)(nil)
 )
 

@@ -15,7 +15,7 @@ import (
 
 // applicationKinds returns the ways in which an application misbehaves on many workers at once. The servers are healthy meanwhile,
 // so no election excuses a gap. Each fault outlasts the time in which Weir has to react to it.
-func (f *shardFaults) applicationKinds() []*fault.Kind {
+func (f *shardFencing) applicationKinds() []*fault.Kind {
 	killMost := leases("kill-agent", 3, 4)
 	killMost.Name, killMost.Aim = "kill-workers", f.someWorkers(len(f.kindOf)-1)
 	return []*fault.Kind{
@@ -29,7 +29,7 @@ func (f *shardFaults) applicationKinds() []*fault.Kind {
 }
 
 // someWorkers aims a fault at n random workers.
-func (f *shardFaults) someWorkers(n int) func(context.Context, *fault.Environment, []*cluster.Process, *rand.Rand) []*cluster.Process {
+func (f *shardFencing) someWorkers(n int) func(context.Context, *fault.Environment, []*cluster.Process, *rand.Rand) []*cluster.Process {
 	return func(_ context.Context, _ *fault.Environment, _ []*cluster.Process, r *rand.Rand) (targets []*cluster.Process) {
 		for _, i := range r.Perm(len(f.cluster.Agents))[:n] {
 			targets = append(targets, f.cluster.Agents[i])
@@ -38,7 +38,7 @@ func (f *shardFaults) someWorkers(n int) func(context.Context, *fault.Environmen
 	}
 }
 
-func (f *shardFaults) failAtRandom(context.Context, *fault.Environment, []*cluster.Process, *rand.Rand) (fault.Injection, error) {
+func (f *shardFencing) failAtRandom(context.Context, *fault.Environment, []*cluster.Process, *rand.Rand) (fault.Injection, error) {
 	marker := f.path("flaky")
 	return fault.Injection{
 		Detail: "some writes of all workers fail at random", Mend: func(context.Context) error { return os.Remove(marker) },

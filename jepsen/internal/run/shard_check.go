@@ -28,9 +28,7 @@ type shardEvidence struct {
 	*shardSetup
 	agents *evidence.Agents
 	writes []evidence.Entry
-	// actions are the attempts of the actions of barriers. They are not among the calls of agents.
-	actions []evidence.Call
-	byKind  map[workerKind]*workerTally
+	byKind map[workerKind]*workerTally
 }
 
 // workerTally counts the events of one kind of worker.
@@ -53,18 +51,14 @@ func (u *shardSetup) readEvidence(dir string) (*shardEvidence, error) {
 }
 
 func (u *shardSetup) newEvidence(agents *evidence.Agents, writes []evidence.Entry) *shardEvidence {
-	var calls, actions []evidence.Call
+	var calls []evidence.Call
 	for _, call := range agents.Calls {
-		if strings.HasSuffix(call.Kind, "action") {
-			actions = append(actions, call)
-			continue
-		}
 		for _, call.Table = range keysOf(call.Table) {
 			calls = append(calls, call)
 		}
 	}
 	agents.Calls = calls
-	e := &shardEvidence{shardSetup: u, agents: agents, writes: writes, actions: actions, byKind: map[workerKind]*workerTally{}}
+	e := &shardEvidence{shardSetup: u, agents: agents, writes: writes, byKind: map[workerKind]*workerTally{}}
 	for _, kind := range e.kinds() {
 		e.byKind[kind] = &workerTally{successors: map[workerKind]int{}}
 	}

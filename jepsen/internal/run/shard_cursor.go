@@ -13,7 +13,7 @@ import (
 	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
-// In shard-faults and shard-resize, some owners also read a table with serial ids through a cursor. Its producers commit out of order on purpose, so a cursor
+// In shard-fencing and shard-resize, some owners also read a table with serial ids through a cursor. Its producers commit out of order on purpose, so a cursor
 // that did not wait for them would skip events. Handled events are deleted, which the cursor must not take for a sign of skipped ones.
 
 const (
@@ -23,7 +23,7 @@ const (
 	cursorFile      = "cursor.json"
 )
 
-func (f *shardFaults) producerTasks() (tasks []task) {
+func (f *shardFencing) producerTasks() (tasks []task) {
 	if !f.consumes {
 		return nil
 	}
@@ -44,7 +44,7 @@ func (f *shardFaults) producerTasks() (tasks []task) {
 }
 
 // resumeParked keeps the control run going when a cursor has noticed that it skips events.
-func (f *shardFaults) resumeParked(ctx context.Context) {
+func (f *shardFencing) resumeParked(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	_, _ = weirv1.NewGroupsClient(f.admin).ResumeGroup(ctx, &weirv1.ResumeGroupRequest{Name: shardGroup, Failed: true}) // it is repeated
@@ -52,7 +52,7 @@ func (f *shardFaults) resumeParked(ctx context.Context) {
 
 // produce draws an id, lets a higher one of the same shard commit, and then commits or rolls back. Half of the producers insert their row
 // only at the end, so that until then only the sequence shows them.
-func (f *shardFaults) produce(ctx context.Context, r *rand.Rand) error {
+func (f *shardFencing) produce(ctx context.Context, r *rand.Rand) error {
 	tx, err := f.store.db.BeginTx(ctx, nil)
 	if err != nil {
 		return err
@@ -78,7 +78,7 @@ func (f *shardFaults) produce(ctx context.Context, r *rand.Rand) error {
 
 // catchUp makes every new owner in Go and Python consume, and moves the shards with unhandled events to those. An event that was skipped stays
 // unhandled, so this gives up after a while, and leaves the verdict to the checker.
-func (f *shardFaults) catchUp(ctx context.Context) error {
+func (f *shardFencing) catchUp(ctx context.Context) error {
 	if !f.consumes || f.control {
 		return nil
 	}
@@ -117,7 +117,7 @@ func (f *shardFaults) catchUp(ctx context.Context) error {
 }
 
 // events returns the evidence of the cursors in JSON. Each id that the sequence has issued and the table lacks was rolled back.
-func (f *shardFaults) events(ctx context.Context) (text []byte, err error) {
+func (f *shardFencing) events(ctx context.Context) (text []byte, err error) {
 	err = f.store.db.QueryRowContext(ctx, `SELECT json_build_object(
 		'committed', (SELECT json_agg(all_events ORDER BY id) FROM all_events),
 		'rolled_back', (SELECT max(id) - count(*) FROM all_events),
@@ -127,7 +127,7 @@ func (f *shardFaults) events(ctx context.Context) (text []byte, err error) {
 	return text, err
 }
 
-func (f *shardFaults) saveEvents(ctx context.Context) error {
+func (f *shardFencing) saveEvents(ctx context.Context) error {
 	text, err := f.events(ctx)
 	return errors.Join(err, os.WriteFile(f.path(cursorFile), text, 0o600))
 }

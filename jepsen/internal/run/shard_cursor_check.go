@@ -85,7 +85,7 @@ func (u *shardSetup) checkCursorControl(dir string, s *Summary) error {
 }
 
 // countSkippedSoFar lets the control run go on until its checker would be satisfied.
-func (f *shardFaults) countSkippedSoFar(ctx context.Context, s *Summary) {
+func (f *shardFencing) countSkippedSoFar(ctx context.Context, s *Summary) {
 	var e checker.CursorEvidence
 	if text, err := f.events(ctx); f.consumes && err == nil && json.Unmarshal(text, &e) == nil { // the final check reports the errors
 		f.countSkippedEvents(s, &e)

@@ -27,7 +27,7 @@ const (
 )
 
 // startPair starts a database that can fail over, and returns its URL. The harness uses the workers' address, and so follows the primary.
-func (f *shardFaults) startPair(ctx context.Context) (url string, err error) {
+func (f *shardFencing) startPair(ctx context.Context) (url string, err error) {
 	f.pair, err = standby.Start(ctx, f.net.Address(hosts.Own))
 	if err != nil {
 		return "", err
@@ -41,14 +41,14 @@ func (f *shardFaults) startPair(ctx context.Context) (url string, err error) {
 }
 
 // failoverKinds includes a failover with which the servers die. No new token then settles which of the two owners goes on.
-func (f *shardFaults) failoverKinds() (kinds []*fault.Kind) {
+func (f *shardFencing) failoverKinds() (kinds []*fault.Kind) {
 	for _, kind := range f.kinds() {
 		kinds = append(kinds, f.failoverKind(kind, failoverPrefix, nil), f.failoverKind(kind, failoverPrefix+"-in-outage", f.cluster.Servers))
 	}
 	return kinds
 }
 
-func (f *shardFaults) failoverKind(kind workerKind, name string, killed []*cluster.Process) *fault.Kind {
+func (f *shardFencing) failoverKind(kind workerKind, name string, killed []*cluster.Process) *fault.Kind {
 	k := f.against(kind, name, &fault.Kind{Family: fault.Network})
 	f.recoverBefore(k)
 	k.Begin = func(_ context.Context, _ *fault.Environment, targets []*cluster.Process, _ *rand.Rand) (fault.Injection, error) {
@@ -60,7 +60,7 @@ func (f *shardFaults) failoverKind(kind workerKind, name string, killed []*clust
 	return k
 }
 
-func (f *shardFaults) loseClaims(ctx context.Context, owner *cluster.Process, killed []*cluster.Process) error {
+func (f *shardFencing) loseClaims(ctx context.Context, owner *cluster.Process, killed []*cluster.Process) error {
 	f.holdMoves.Store(true)
 	defer f.holdMoves.Store(false)
 	if err := f.pair.Follow(ctx); err != nil {
@@ -101,7 +101,7 @@ func (f *shardFaults) loseClaims(ctx context.Context, owner *cluster.Process, ki
 
 // awaitSuccessor waits until another worker has claimed one of the owner's shards, but not for so long that the owner's permit runs out.
 // A minimum count shows that this succeeds often enough.
-func (f *shardFaults) awaitSuccessor(ctx context.Context, owner string) {
+func (f *shardFencing) awaitSuccessor(ctx context.Context, owner string) {
 	claims := func() (n int) {
 		_ = f.store.db.QueryRowContext(ctx, "SELECT count(*) FROM weir_shard_fence WHERE session = $1 AND claim = 0", f.cluster.Node(owner)).Scan(&n)
 		return n

@@ -31,7 +31,7 @@ func renamed(name string, k *fault.Kind) *fault.Kind {
 	return k
 }
 
-func (f *shardFaults) outageKinds() []*fault.Kind {
+func (f *shardFencing) outageKinds() []*fault.Kind {
 	unreachable := leases("kill-servers", 5, 8)
 	unreachable.Family = fault.Network
 	unreachable.Begin = func(context.Context, *fault.Environment, []*cluster.Process, *rand.Rand) (fault.Injection, error) {
@@ -54,7 +54,7 @@ func (f *shardFaults) outageKinds() []*fault.Kind {
 }
 
 // recoverBefore makes a fault wait until the effects of the previous one have ended.
-func (f *shardFaults) recoverBefore(k *fault.Kind) {
+func (f *shardFencing) recoverBefore(k *fault.Kind) {
 	aim := k.Aim
 	k.Aim = func(ctx context.Context, env *fault.Environment, free []*cluster.Process, r *rand.Rand) []*cluster.Process {
 		if err := f.converge(ctx, ""); err != nil && ctx.Err() == nil {
@@ -64,7 +64,7 @@ func (f *shardFaults) recoverBefore(k *fault.Kind) {
 	}
 }
 
-func (f *shardFaults) cutFromServers(workers ...*cluster.Process) (heal func()) {
+func (f *shardFencing) cutFromServers(workers ...*cluster.Process) (heal func()) {
 	var from, to []string
 	for _, p := range workers {
 		from = append(from, p.Name)

@@ -17,7 +17,7 @@ import (
 	"github.com/weir-project/weir/jepsen/internal/jsonfile"
 )
 
-// The workload shard-resize is shard-faults for an outbox whose group is resized without a break. Its shards come and go, so the evidence
+// The workload shard-resize is shard-fencing for an outbox whose group is resized without a break. Its shards come and go, so the evidence
 // is checked by key: every count divides outboxKeys, and a record of a shard stands for one record of each of its keys.
 
 const (
@@ -28,7 +28,7 @@ const (
 // outboxCounts includes neighbors that are no multiples of each other.
 var outboxCounts = []uint32{3, 4, 6, 8, 12, 24}
 
-// ShardResize runs an outbox under the faults of [ShardFaults] while its group is split, merged and resized. It also checks that every
+// ShardResize runs an outbox under the faults of [ShardFencing] while its group is split, merged and resized. It also checks that every
 // event is delivered once, in the order of its key.
 //
 // In the control run, the workers ignore the end of their leases, and the fence ignores shards of other counts. The checkers must find
@@ -59,14 +59,11 @@ func (u *shardSetup) keysOfListed(s *weirv1.Shard) []string {
 
 // resizeTasks returns the producer of events, and the requests that change the shards. Most of those are rejected or fail during some
 // fault, so the schedule requires minimum counts.
-func (f *shardFaults) resizeTasks() []task {
+func (f *shardFencing) resizeTasks() []task {
 	resizes, reshards := rand.New(rand.NewPCG(f.Seed, 0x5e5)), rand.New(rand.NewPCG(f.Seed, 0x5e6))
 	pace := time.Second
 	if f.control { // an anomaly needs a change that meets a partition
 		pace /= 4
-	}
-	if f.barriers && f.options.Short { // its few barriers must meet different shards
-		pace /= 2
 	}
 	return []task{
 		every(200*time.Millisecond, func(ctx context.Context) {
@@ -77,14 +74,14 @@ func (f *shardFaults) resizeTasks() []task {
 	}
 }
 
-func (f *shardFaults) resize(ctx context.Context, count uint32) {
+func (f *shardFencing) resize(ctx context.Context, count uint32) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	_, _ = weirv1.NewGroupsClient(f.admin).ResizeGroup(ctx, &weirv1.ResizeGroupRequest{Name: shardGroup, Count: count})
 }
 
 // reshard splits a random shard, or merges it with its other half.
-func (f *shardFaults) reshard(ctx context.Context, r *rand.Rand) {
+func (f *shardFencing) reshard(ctx context.Context, r *rand.Rand) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	shards, _ := f.shards(ctx)
@@ -114,7 +111,7 @@ type deliveries struct {
 	Shards []string `json:"shards"`
 }
 
-func (f *shardFaults) awaitEmptyOutbox(ctx context.Context) error {
+func (f *shardFencing) awaitEmptyOutbox(ctx context.Context) error {
 	return eventually(ctx, time.Minute, func() error {
 		var waiting int
 		err := f.store.db.QueryRowContext(ctx, "SELECT count(*) FROM outbox").Scan(&waiting)
@@ -125,7 +122,7 @@ func (f *shardFaults) awaitEmptyOutbox(ctx context.Context) error {
 	})
 }
 
-func (f *shardFaults) saveDeliveries(ctx context.Context) error {
+func (f *shardFencing) saveDeliveries(ctx context.Context) error {
 	var text []byte
 	err := f.store.db.QueryRowContext(ctx, `SELECT json_build_object(
 		'produced', (SELECT json_object_agg(key, ids) FROM (SELECT key, json_agg(id ORDER BY id) ids FROM produced GROUP BY key) p),
@@ -204,13 +201,13 @@ func (u *shardSetup) checkResizeControl(_ context.Context, dir string, s *Summar
 }
 
 // hasRepeatedEvent lets the control run end as soon as its checker would find one.
-func (f *shardFaults) hasRepeatedEvent(ctx context.Context) (found bool) {
+func (f *shardFencing) hasRepeatedEvent(ctx context.Context) (found bool) {
 	_ = f.store.db.QueryRowContext(ctx, "SELECT count(*) > count(DISTINCT id) FROM delivered").Scan(&found)
 	return found
 }
 
 // sampleByKey is getGroup with the number of keys that work in place of the number of shards.
-func (f *shardFaults) sampleByKey(ctx context.Context) (groupReport, error) {
+func (f *shardFencing) sampleByKey(ctx context.Context) (groupReport, error) {
 	report, err := f.sampler.getGroup(ctx)
 	shards, listErr := f.shards(ctx)
 	report.Running = 0

@@ -17,7 +17,7 @@ import (
 	"github.com/weir-project/weir/jepsen/internal/fault"
 )
 
-// The schedule of shard-faults consists of rounds. Each round injects every kind of fault until it has hit a write, and then waits
+// The schedule of shard-fencing consists of rounds. Each round injects every kind of fault until it has hit a write, and then waits
 // for the group to converge. The restore comes between two rounds, at half time.
 
 // slowestRound sets the minimum counts: a run must complete one round in each such period.
@@ -28,11 +28,7 @@ func (u *shardSetup) slowestRound() time.Duration {
 	return 3 * time.Minute
 }
 
-func (f *shardFaults) inject(ctx context.Context, faults *fault.Scheduler) error {
-	if f.barriers {
-		f.injectAtBarriers(ctx, faults)
-		return nil
-	}
+func (f *shardFencing) inject(ctx context.Context, faults *fault.Scheduler) error {
 	if f.unfenced {
 		f.injectUntilStale(ctx, faults)
 		return nil
@@ -42,7 +38,7 @@ func (f *shardFaults) inject(ctx context.Context, faults *fault.Scheduler) error
 		return nil
 	}
 	duration := cmp.Or(f.options.Time, sized(f.options, 30*time.Minute, 0))
-	s := &shardSchedule{shardFaults: f, faults: faults, overlapping: f.overlappingKinds(), alone: f.loneKinds()}
+	s := &shardSchedule{shardFencing: f, faults: faults, overlapping: f.overlappingKinds(), alone: f.loneKinds()}
 	end := time.Now().Add(duration)
 	ok := s.rounds(ctx, end.Add(-duration/2)) && s.restore(ctx)
 	if ok && duration > 0 {
@@ -60,7 +56,7 @@ func (f *shardFaults) inject(ctx context.Context, faults *fault.Scheduler) error
 
 // shardSchedule is the state of the rounds. Its methods return false if the run cannot go on.
 type shardSchedule struct {
-	*shardFaults
+	*shardFencing
 	faults             *fault.Scheduler
 	overlapping, alone []*fault.Kind
 	records            []fault.Record
@@ -140,7 +136,7 @@ func (s *shardSchedule) beganWell(from int64) bool {
 }
 
 // injectControl partitions workers from the servers until each kind of worker has caused each anomaly.
-func (f *shardFaults) injectControl(ctx context.Context, faults *fault.Scheduler) {
+func (f *shardFencing) injectControl(ctx context.Context, faults *fault.Scheduler) {
 	q := &fault.Quota{Concurrency: 2, PauseMax: time.Second, More: func(ctx context.Context) bool {
 		agents, ledgerErr := f.ledgers()
 		writes, err := f.commits(ctx, 0)
@@ -164,7 +160,7 @@ func leases(name string, least, most float64) *fault.Kind {
 
 // overlappingKinds returns the faults of which several are active at once. Signals reach only the process that the harness has
 // started, so the commands of a paused or killed `weir run` are left to its watchdogs.
-func (f *shardFaults) overlappingKinds() []*fault.Kind {
+func (f *shardFencing) overlappingKinds() []*fault.Kind {
 	kinds := []*fault.Kind{
 		fault.Named("kill-leader"), fault.Named("kill-follower"), fault.Named("kill-servers"),
 		fault.Named("pause-leader"), fault.Named("isolate-leader"), fault.Named("halves"),
@@ -189,7 +185,7 @@ func (f *shardFaults) overlappingKinds() []*fault.Kind {
 }
 
 // loneKinds returns the faults that check the recovery themselves or hit many workers, and therefore overlap no others.
-func (f *shardFaults) loneKinds() []*fault.Kind {
+func (f *shardFencing) loneKinds() []*fault.Kind {
 	kinds := []*fault.Kind{fault.Named("rolling-restart"), {
 		Name: "rolling-workers", Family: fault.Processes, Begin: f.restartWorkers,
 		Aim: func(context.Context, *fault.Environment, []*cluster.Process, *rand.Rand) []*cluster.Process {
@@ -207,7 +203,7 @@ func (f *shardFaults) loneKinds() []*fault.Kind {
 }
 
 // against renames a fault, and aims it at a worker of one kind that is writing.
-func (f *shardFaults) against(kind workerKind, name string, k *fault.Kind) *fault.Kind {
+func (f *shardFencing) against(kind workerKind, name string, k *fault.Kind) *fault.Kind {
 	k.Name = name + "-" + string(kind)
 	k.Aim = func(_ context.Context, _ *fault.Environment, free []*cluster.Process, r *rand.Rand) []*cluster.Process {
 		for _, i := range r.Perm(len(free)) {
@@ -220,7 +216,7 @@ func (f *shardFaults) against(kind workerKind, name string, k *fault.Kind) *faul
 	return k
 }
 
-func (f *shardFaults) isWriting(p *cluster.Process) bool {
+func (f *shardFencing) isWriting(p *cluster.Process) bool {
 	at, err := evidence.Newest(f.cluster.Ledger(p.Name), func(l *evidence.Line) bool { return l.Outcome == "accepted" })
 	return err == nil && time.Duration(history.Now()-at) < 200*time.Millisecond
 }
@@ -235,7 +231,7 @@ func killChild(_ context.Context, _ *fault.Environment, targets []*cluster.Proce
 }
 
 // breakWorker makes a worker fail every shard while it keeps its lease. It stays broken until all shards run elsewhere.
-func (f *shardFaults) breakWorker(_ context.Context, _ *fault.Environment, targets []*cluster.Process, _ *rand.Rand) (fault.Injection, error) {
+func (f *shardFencing) breakWorker(_ context.Context, _ *fault.Environment, targets []*cluster.Process, _ *rand.Rand) (fault.Injection, error) {
 	name := targets[0].Name
 	marker := f.path(name + ".broken")
 	return fault.Injection{Detail: name + " fails every shard", Mend: func(ctx context.Context) error {
@@ -246,7 +242,7 @@ func (f *shardFaults) breakWorker(_ context.Context, _ *fault.Environment, targe
 	}}, os.WriteFile(marker, nil, 0o600)
 }
 
-func (f *shardFaults) restartWorkers(_ context.Context, _ *fault.Environment, targets []*cluster.Process, r *rand.Rand) (fault.Injection, error) {
+func (f *shardFencing) restartWorkers(_ context.Context, _ *fault.Environment, targets []*cluster.Process, r *rand.Rand) (fault.Injection, error) {
 	return fault.Injection{Detail: "the workers restarted in turn", Mend: func(ctx context.Context) error {
 		for _, i := range r.Perm(len(targets)) {
 			if err := f.restartWorker(ctx, targets[i]); err != nil {
@@ -257,7 +253,7 @@ func (f *shardFaults) restartWorkers(_ context.Context, _ *fault.Environment, ta
 	}}, nil
 }
 
-func (f *shardFaults) restartWorker(ctx context.Context, p *cluster.Process) error {
+func (f *shardFencing) restartWorker(ctx context.Context, p *cluster.Process) error {
 	p.Stop(stopTimeout)
 	incarnations := p.Incarnations()
 	if status := incarnations[len(incarnations)-1].Status; status != "exit status 0" {

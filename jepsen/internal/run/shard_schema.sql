@@ -89,23 +89,3 @@ CREATE FUNCTION handle(worker text, taken bigint[], held_back boolean) RETURNS v
 	INSERT INTO handled SELECT unnest(taken), worker;
 	INSERT INTO waits SELECT worker WHERE held_back;
 $$;
-
--- The store of the workload shard-barriers. n counts the writes of a key, and stamp is the time of its newest.
-CREATE TABLE offsets (key int PRIMARY KEY, n bigint DEFAULT 0, stamp bigint DEFAULT 0);
-
--- advance returns the offsets of a shard's keys, in the order of the keys.
-CREATE FUNCTION advance(shard_number int, shard_count int, new_stamp bigint) RETURNS text LANGUAGE sql AS $$
-	WITH changed AS (UPDATE offsets SET n = n + 1, stamp = greatest(stamp, new_stamp) WHERE key % shard_count = shard_number RETURNING key, n)
-	SELECT json_agg(n ORDER BY key)::text FROM changed
-$$;
-
--- The table has no unique key, so only shardsql.Once keeps an action from committing twice. The position orders that commit among the writes.
-CREATE TABLE checkpoints (id bigserial, barrier text, arrivals jsonb, seen jsonb, position bigint);
-
-CREATE FUNCTION record_checkpoint() RETURNS trigger LANGUAGE plpgsql AS $$
-BEGIN
-	UPDATE checkpoints SET position = nextval('commits_id_seq') WHERE id = NEW.id;
-	RETURN NULL;
-END $$;
-
-CREATE CONSTRAINT TRIGGER record_checkpoint AFTER INSERT ON checkpoints INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION record_checkpoint();

@@ -20,7 +20,7 @@ func (u *shardSetup) unfencedWorkload() *Workload {
 	return w
 }
 
-func (f *shardFaults) injectUntilStale(ctx context.Context, faults *fault.Scheduler) {
+func (f *shardFencing) injectUntilStale(ctx context.Context, faults *fault.Scheduler) {
 	goal := fault.Goal{Kind: f.against(goWorker, "pause", leases("pause-agent", 2.5, 3)), Count: 1}
 	if f.failsafe {
 		goal = fault.Goal{Kind: f.against(goWorker, "one-way", leases("one-way-agent", 2.5, 3)), Count: 2}

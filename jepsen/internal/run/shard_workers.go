@@ -40,8 +40,6 @@ type shardSetup struct {
 	failsafe bool
 	// consumes adds a cursor; see shard_cursor.go.
 	consumes bool
-	// barriers adds checkpoints and a watermark; see shard_barriers.go.
-	barriers bool
 	// unfenced selects the second kind of control run; see shard_unfenced.go.
 	unfenced bool
 	// controls is the setup of the control runs, if that is another one.
@@ -50,7 +48,7 @@ type shardSetup struct {
 
 var (
 	mixedWorkers = &shardSetup{
-		name: "shard-faults", keys: shardCount, consumes: true,
+		name: "shard-fencing", keys: shardCount, consumes: true,
 		does: "Go workers, Python workers and weir run share a shard group and write to PostgreSQL, through faults and a restore",
 		kindOf: map[string]workerKind{
 			"n1": goWorker, "n2": goWorker, "n3": pythonWorker, "n4": pythonWorker, "n5": wrappedWorker, "n6": wrappedWorker,
@@ -65,11 +63,6 @@ var (
 			does:   "Go workers relay an outbox in PostgreSQL while their group is resized",
 			kindOf: map[string]workerKind{"n1": goWorker, "n2": goWorker, "n3": goWorker, "n4": goWorker, "n5": goWorker, "n6": goWorker},
 		},
-	}
-	checkpointedOutbox = &shardSetup{
-		name: "shard-barriers", keys: outboxKeys, resizes: true, barriers: true,
-		does:   "the workers of shard-resize arrive at barriers, publish checkpoints and advance a watermark, through faults and resizes",
-		kindOf: map[string]workerKind{"n1": goWorker, "n2": goWorker, "n3": goWorker, "n4": goWorker},
 	}
 	failsafeOutbox = &shardSetup{
 		name: "shard-failsafe", keys: outboxKeys, resizes: true, failsafe: true,
@@ -106,9 +99,6 @@ func (u *shardSetup) installWorkers(ctx context.Context, o *Options, cfg *cluste
 	}
 	if u.consumes {
 		flags = append(flags, "--consume")
-	}
-	if u.barriers {
-		flags = append(flags, "--barriers")
 	}
 	if u.unfenced {
 		tags = "weirunfenced"

@@ -72,8 +72,7 @@ func Workloads() []*Workload {
 func scriptedWorkloads() []*Workload {
 	return []*Workload{
 		admitRaceWorkload(), postgresWorkload(), fenceWorkload(false), lockoutWorkload(), mixedWorkers.workload(false),
-		resizedOutbox.workload(false), failsafeOutbox.workload(false), checkpointedOutbox.workload(false),
-		badWorkerWorkload(),
+		resizedOutbox.workload(false), failsafeOutbox.workload(false), badWorkerWorkload(),
 	}
 }
 

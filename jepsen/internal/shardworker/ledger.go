@@ -32,7 +32,6 @@ type line struct {
 // ledger records the writes of one owner, one at a time. A write includes its retries, of which at most one may commit.
 type ledger struct {
 	owner *owner
-	call  string
 
 	// mu guards the rest, because a commit that Poll has abandoned can still end.
 	mu sync.Mutex
@@ -40,7 +39,7 @@ type ledger struct {
 	attempt *line
 }
 
-func newLedger(o *owner) *ledger { return &ledger{owner: o, call: "write"} }
+func newLedger(o *owner) *ledger { return &ledger{owner: o} }
 
 // begin checks the lease, and records that a write is in flight.
 func (l *ledger) begin() error {
@@ -58,7 +57,7 @@ func (l *ledger) begin() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.attempt = &line{
-		Node: *name, Incarnation: os.Getpid(), Call: l.call, Sink: "PostgreSQL", Table: o.shard, Epoch: o.token, Begun: begun, Allowed: allowed,
+		Node: *name, Incarnation: os.Getpid(), Call: "write", Sink: "PostgreSQL", Table: o.shard, Epoch: o.token, Begun: begun, Allowed: allowed,
 	}
 	l.append("attempt", begun)
 	return nil

@@ -42,7 +42,6 @@ var (
 	consumes = flag.Bool("consume", false, "let some owners read the table events with a cursor")
 	warms    = flag.Bool("warm-up", false, "warm up before owning a shard")
 	failsafe = flag.Bool("failsafe", false, "keep working without the cluster")
-	barriers = flag.Bool("barriers", false, "arrive at barriers with the offsets of the outbox's keys, and publish checkpoints")
 
 	errBroken  = errors.New("this worker is broken")
 	errFlaky   = errors.New("this write fails at random")
@@ -72,9 +71,6 @@ func run(ctx context.Context) error {
 		}
 		if *warms {
 			config.WarmUp, config.WarmUpTimeout = warmUp, 2*time.Second
-		}
-		if *barriers {
-			useBarriers(&config, file)
 		}
 		return shards.Run(ctx, config, func(ctx context.Context, s *shards.Shard) error {
 			o := &owner{file: file, shard: s.Name(), token: s.Token(), handle: s}

@@ -26,7 +26,6 @@ type owner struct {
 	// batch holds the events that the next write delivers, in JSON. It is empty unless the worker relays the outbox. A transaction can be
 	// retried, so the events that it reads stay in nextBatch until it has committed.
 	batch, nextBatch string
-	progress
 }
 
 // scanFunc runs a query that returns one value.
@@ -35,11 +34,6 @@ type scanFunc func(result any, query string, args ...any) error
 // work writes in one of the ways that the manual recommends, Do, Poll and Consume, unless the owner does not use package shardsql.
 func (o *owner) work(ctx context.Context) error {
 	db, err := awaitDatabase(ctx)
-	if err == nil && *barriers {
-		owners.Store(o.handle, o)
-		defer owners.Delete(o.handle)
-		err = o.resume(ctx, db.standard)
-	}
 	if err != nil {
 		return err
 	}
@@ -50,9 +44,6 @@ func (o *owner) work(ctx context.Context) error {
 	for left := writesAfterStop; left > 0 && err == nil; {
 		if ctx.Err() != nil {
 			left--
-		}
-		if err := o.arrive(ctx); err != nil {
-			return err
 		}
 		err = ledger.record(func() error { return o.write(ctx, db.standard) })
 	}
@@ -88,7 +79,6 @@ func (o *owner) write(ctx context.Context, db *sql.DB) error {
 	if err == nil {
 		o.batch = o.nextBatch
 		o.handle.AddLoad(1)
-		o.handle.Advance(o.stamp)
 	}
 	return err
 }
@@ -110,7 +100,6 @@ func (o *owner) writeDirectly(ctx context.Context, db *sql.DB) error {
 func (o *owner) poll(ctx context.Context, ledger *ledger, db database, consumes bool) error {
 	committed := func() {
 		o.batch = o.nextBatch
-		o.handle.Advance(o.stamp)
 		ledger.finish(nil)
 		_ = ledger.begin() // Poll notices the end of the lease too, and begins no further write
 	}
@@ -184,9 +173,6 @@ func (o *owner) transact(scan scanFunc) error {
 	}
 	time.Sleep(workTime / 4) // so that faults hit a function whose hold has not been sent
 	err := scan(new(bool), writeQuery, *group, o.shard, o.token, *name, false)
-	if err == nil && *barriers {
-		err = o.advance(scan)
-	}
 	time.Sleep(workTime / 4) // and an open transaction
 	if keys := o.handle.Keys(); err == nil && *outbox > 0 {
 		return scan(&o.nextBatch, "SELECT relay($1, $2, $3)", o.batch, keys.Number, keys.Count)

@@ -27,19 +27,16 @@ import (
 //go:embed shard_schema.sql
 var shardSchema string
 
-// ShardFaults runs Go workers, Python workers and `weir run` in one shard group, under faults and a restore. It checks that owners
+// ShardFencing runs Go workers, Python workers and `weir run` in one shard group, under faults and a restore. It checks that owners
 // never overlap, that PostgreSQL accepts no stale write, that every shard has a working owner, and that Weir reports it truthfully.
 //
 // A short control run comes first. Its workers ignore the end of their leases, and half of its shards check no tokens. The same
 // checkers must find overlaps and stale writes there.
-func ShardFaults(ctx context.Context, o *Options) error { return mixedWorkers.run(ctx, o) }
+func ShardFencing(ctx context.Context, o *Options) error { return mixedWorkers.run(ctx, o) }
 
 func (u *shardSetup) run(ctx context.Context, o *Options) error {
 	if !hosts.Isolated() {
 		return errors.New(u.name + " needs network namespaces; run it as root, with iproute2 and /dev/net/tun")
-	}
-	if u.barriers { // it has no control run
-		return compose(ctx, o, u.workload(false))
 	}
 	control := *o
 	control.rerun = o.Rerun(u.name)
@@ -69,9 +66,6 @@ func (u *shardSetup) workload(control bool) *Workload {
 	if control && u.resizes {
 		check = u.checkResizeControl
 	}
-	if u.barriers {
-		check = u.checkBarriers
-	}
 	return &Workload{
 		Name: name, Does: u.does,
 		Tune: func(c *cluster.Config) {
@@ -79,7 +73,7 @@ func (u *shardSetup) workload(control bool) *Workload {
 			c.Metrics = true
 		},
 		New: func(env *Environment) (Execution, error) {
-			return &shardFaults{Environment: env, shardSetup: u, control: control, sampler: groupSampler{env: env}}, nil
+			return &shardFencing{Environment: env, shardSetup: u, control: control, sampler: groupSampler{env: env}}, nil
 		},
 		install: func(ctx context.Context, o *Options, c *cluster.Config) error {
 			return u.installWorkers(ctx, o, c, control)
@@ -88,7 +82,7 @@ func (u *shardSetup) workload(control bool) *Workload {
 	}
 }
 
-type shardFaults struct {
+type shardFencing struct {
 	*Environment
 	*shardSetup
 	control bool
@@ -102,11 +96,10 @@ type shardFaults struct {
 	// pair is set only in failsafe mode.
 	pair      *standby.Pair
 	failovers []checker.StoreFailover
-	observed  barrierEvidence
 }
 
 // Prepare starts the database, for which the workers are waiting. One of them has created the group.
-func (f *shardFaults) Prepare(ctx context.Context) error {
+func (f *shardFencing) Prepare(ctx context.Context) error {
 	// Shards move every few seconds here. By default they would never run long enough for their failures to be forgotten, and
 	// would spend most of the run in the longest backoff.
 	if err := f.updatePolicy(ctx, func(p *weirv1.Policy) { p.HealthyMs = 3000 }); err != nil {
@@ -132,7 +125,7 @@ func (f *shardFaults) Prepare(ctx context.Context) error {
 }
 
 // startStore returns the database's URL for the workers.
-func (f *shardFaults) startStore(ctx context.Context) (url string, err error) {
+func (f *shardFencing) startStore(ctx context.Context) (url string, err error) {
 	if f.failsafe {
 		return f.startPair(ctx)
 	}
@@ -144,19 +137,16 @@ func (f *shardFaults) startStore(ctx context.Context) (url string, err error) {
 }
 
 // Load moves shards, and samples what Weir says about them. The workers generate the writes, apart from events.
-func (f *shardFaults) Load(ctx context.Context) error {
+func (f *shardFencing) Load(ctx context.Context) error {
 	r := rand.New(rand.NewPCG(f.Seed, 0x54a2d))
 	moves := every(700*time.Millisecond, func(ctx context.Context) { f.move(ctx, r) })
-	if f.barriers {
-		return concurrently(ctx, slices.Concat(f.resizeTasks(), f.barrierTasks(), []task{moves})...)
-	}
 	if f.resizes { // the metrics count shards, and do not say how many keys those have
 		return concurrently(ctx, slices.Concat(f.resizeTasks(), f.producerTasks(), []task{moves, f.sampler.repeat(f.sampleByKey)})...)
 	}
 	return concurrently(ctx, append(f.producerTasks(), f.sampler.run, moves)...)
 }
 
-func (f *shardFaults) shards(ctx context.Context) ([]*weirv1.Shard, error) {
+func (f *shardFencing) shards(ctx context.Context) ([]*weirv1.Shard, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	page, err := weirv1.NewGroupsClient(f.admin).ListShards(ctx, &weirv1.ListShardsRequest{Group: shardGroup})
@@ -164,7 +154,7 @@ func (f *shardFaults) shards(ctx context.Context) ([]*weirv1.Shard, error) {
 }
 
 // move moves a random shard to the live worker that has the fewest, so that a recovered worker soon has work for the next fault.
-func (f *shardFaults) move(ctx context.Context, r *rand.Rand) {
+func (f *shardFencing) move(ctx context.Context, r *rand.Rand) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	shards, _ := f.shards(ctx) // during a fault, a failed read only skips the move
@@ -185,7 +175,7 @@ func (f *shardFaults) move(ctx context.Context, r *rand.Rand) {
 
 // converge waits until all workers are live, and every shard has committed a new write under the owner and token that Weir
 // reports. No shard may be on the worker named avoid.
-func (f *shardFaults) converge(ctx context.Context, avoid string) error {
+func (f *shardFencing) converge(ctx context.Context, avoid string) error {
 	f.holdMoves.Store(true)
 	defer f.holdMoves.Store(false)
 	var before int64
@@ -217,7 +207,7 @@ func (f *shardFaults) converge(ctx context.Context, avoid string) error {
 }
 
 // commits returns the writes after the given one, in commit order.
-func (f *shardFaults) commits(ctx context.Context, after int64) ([]evidence.Entry, error) {
+func (f *shardFencing) commits(ctx context.Context, after int64) ([]evidence.Entry, error) {
 	return readCommits(ctx, f.store.db, after)
 }
 
@@ -244,7 +234,7 @@ func readCommits(ctx context.Context, db *sql.DB, after int64) (list []evidence.
 }
 
 // Settle waits for every shard to be written by its owner.
-func (f *shardFaults) Settle(ctx context.Context) error {
+func (f *shardFencing) Settle(ctx context.Context) error {
 	if err := f.converge(ctx, ""); err != nil {
 		f.summary.violate("the shards did not converge after the faults: %v", err)
 	}
@@ -255,10 +245,10 @@ func (f *shardFaults) Settle(ctx context.Context) error {
 }
 
 // Collect has nothing to add, because the workers write until the cluster stops.
-func (f *shardFaults) Collect(context.Context) error { return nil }
+func (f *shardFencing) Collect(context.Context) error { return nil }
 
 // verify copies the database's evidence and the samples to the run directory, for the checkers.
-func (f *shardFaults) verify(ctx context.Context, _ *evidence.Agents) error {
+func (f *shardFencing) verify(ctx context.Context, _ *evidence.Agents) error {
 	writes, err := f.commits(ctx, 0)
 	if err != nil {
 		return err
@@ -266,6 +256,6 @@ func (f *shardFaults) verify(ctx context.Context, _ *evidence.Agents) error {
 	return errors.Join(
 		jsonfile.WriteLines(f.path(commitsFile), writes), jsonfile.Write(f.path(windowsFile), f.windows),
 		jsonfile.WriteLines(f.path(reportsFile), f.sampler.reports), f.saveDeliveries(ctx), jsonfile.WriteLines(f.path(failoversFile), f.failovers),
-		f.saveEvents(ctx), f.saveBarriers(ctx),
+		f.saveEvents(ctx),
 	)
 }

@@ -1,0 +1,253 @@
+package main
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"time"
+
+	"github.com/weir-project/weir/jepsen/internal/sleep"
+	"github.com/weir-project/weir/shards"
+	"github.com/weir-project/weir/shards/shardsql"
+)
+
+const (
+	pollInterval = 500 * time.Millisecond
+	// workTime is how long a batch keeps its transaction open, so that barriers and faults meet open ones.
+	workTime = 40 * time.Millisecond
+)
+
+var errTrouble = errors.New("the harness makes this fail")
+
+// owner is one call of the handler.
+type owner struct {
+	*app
+	shard *shards.Shard
+	// first and mine are the results of keysOf.
+	first   int
+	mine    string
+	options []shardsql.Option
+}
+
+type event struct {
+	id, number int64
+	key        int
+	marker     string
+}
+
+func (a *app) handle(ctx context.Context, s *shards.Shard) error {
+	o := &owner{app: a, shard: s, options: []shardsql.Option{shardsql.PollInterval(pollInterval)}}
+	o.first, o.mine = keysOf(s.Name(), s.Count())
+	if err := o.failure(); err != nil {
+		return err
+	}
+	if a.has("slow-start") {
+		sleep.For(ctx, time.Second)
+		defer time.Sleep(time.Second)
+	}
+	if a.has("loop") {
+		o.options = append(o.options, shardsql.NoArrival())
+	}
+	var loops []func(context.Context) error
+	all := map[string]func(context.Context) error{"poll": o.poll, "consume": o.consume, "every": o.every, "loop": o.follow}
+	for _, feature := range a.features {
+		if all[feature] != nil {
+			loops = append(loops, all[feature])
+		}
+	}
+	if len(loops) == 1 {
+		return loops[0](ctx)
+	}
+	return shardsql.Together(ctx, s, loops...)
+}
+
+func exists(file string) bool {
+	_, err := os.Stat(file)
+	return err == nil
+}
+
+func (o *owner) suffers(trouble string) bool { return exists(fmt.Sprintf("%s-%d", trouble, o.first)) }
+
+func (o *owner) failure() error {
+	if o.suffers("fail") || exists("broken-"+o.name) {
+		return errTrouble
+	}
+	return nil
+}
+
+// work stands for what a batch or a job does outside the store, such as calling a webhook.
+func (o *owner) work(ctx context.Context, tx *sql.Tx, usual time.Duration) error {
+	if o.suffers("slow") {
+		usual = 2500 * time.Millisecond
+	}
+	sleep.For(ctx, usual)
+	for ctx.Err() == nil && (o.suffers("hang") || o.suffers("hang-many")) {
+		sleep.For(ctx, 100*time.Millisecond)
+	}
+	if exists("flaky") && rand.IntN(50) == 0 {
+		return errTrouble
+	}
+	if o.suffers("slow-commit") {
+		return execute(ctx, tx, "INSERT INTO slow_commits VALUES (1)")
+	}
+	return errors.Join(ctx.Err(), o.failure())
+}
+
+func read(ctx context.Context, tx *sql.Tx, format string, args ...any) (events []event, err error) {
+	rows, err := tx.QueryContext(ctx, fmt.Sprintf(format, args...))
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, rows.Close()) }()
+	for rows.Next() {
+		var e event
+		if err := rows.Scan(&e.id, &e.number, &e.key, &e.marker); err != nil {
+			return nil, err
+		}
+		events = append(events, e)
+	}
+	return events, rows.Err()
+}
+
+// record handles a batch. The table has no unique key, so only Weir prevents a repetition.
+func (o *owner) record(ctx context.Context, tx *sql.Tx, source string, events []event) error {
+	if len(events) == 0 {
+		return o.failure()
+	}
+	if o.has("watermark-by-" + source) {
+		o.shard.Advance(events[0].number - 1) // the events before this batch are committed
+	}
+	for _, e := range events {
+		if err := execute(ctx, tx, "INSERT INTO handled VALUES ('%s', %d, %d, 0)", source, e.key, e.number); err != nil {
+			return err
+		}
+	}
+	if err := o.work(ctx, tx, workTime); err != nil || !o.has("nested") {
+		return err
+	}
+	return shardsql.Do(ctx, o.second, o.shard, func(ctx context.Context, tx *sql.Tx) error {
+		for _, e := range events {
+			if err := execute(ctx, tx, "INSERT INTO mirror VALUES (%d)", e.number); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+func (o *owner) poll(ctx context.Context) error {
+	return shardsql.Poll(ctx, o.db, o.shard, func(ctx context.Context, tx *sql.Tx) (int, error) {
+		events, err := read(ctx, tx, "SELECT n, n, k, '' FROM outbox WHERE %s ORDER BY n LIMIT 100", o.mine)
+		for _, e := range events {
+			if err == nil {
+				err = execute(ctx, tx, "DELETE FROM outbox WHERE n = %d", e.number)
+			}
+		}
+		if err != nil {
+			return 0, err
+		}
+		return len(events), o.record(ctx, tx, "poll", events)
+	}, o.options...)
+}
+
+func (o *owner) consume(ctx context.Context) error {
+	table := shardsql.Events{Table: "events", Column: "id", Counter: "event_counter"}
+	if o.has("serial") {
+		table.Counter = ""
+	}
+	return shardsql.Consume(ctx, o.db, o.shard, "events", table, func(ctx context.Context, tx *sql.Tx, cursor *shardsql.Cursor) error {
+		events, err := read(ctx, tx, "SELECT id, n, k, marker FROM events WHERE %s AND id > %d ORDER BY id LIMIT 100", o.mine, cursor.After().ID)
+		if err != nil {
+			return err
+		}
+		var taken []event
+		for _, e := range events {
+			if cursor.Take(uint64(e.key), shardsql.Position{ID: e.id}) {
+				taken = append(taken, e)
+			}
+		}
+		return o.record(ctx, tx, "consume", taken)
+	}, o.options...)
+}
+
+func (o *owner) every(ctx context.Context) error {
+	schedule, takes := shardsql.Schedule{Name: "job", Interval: time.Second, Since: time.Now()}, workTime
+	if o.has("midnight") {
+		schedule.Interval, takes = 20*time.Second, 1500*time.Millisecond
+	}
+	if o.has("longer-periods") {
+		schedule.Interval += schedule.Interval / 2
+	}
+	return shardsql.Every(ctx, o.db, o.shard, schedule, func(ctx context.Context, tx *sql.Tx, p shardsql.Period) error {
+		if err := execute(ctx, tx, "INSERT INTO handled VALUES ('every', %d, %d, %d)", o.first, p.End.UnixMilli(), p.Start.UnixMilli()); err != nil {
+			return err
+		}
+		return o.work(ctx, tx, takes)
+	}, o.options...)
+}
+
+// follow is the loop of the guide to barriers. It stores an offset for each key, so it survives a resize.
+func (o *owner) follow(ctx context.Context) (err error) {
+	var passed, marker event
+	for next := time.After(0); err == nil && ctx.Err() == nil; {
+		select {
+		case name := <-o.shard.Barriers():
+			if err = o.arrive(ctx, name); errors.Is(err, shards.ErrBarrierCanceled) {
+				err = nil
+			}
+		case <-ctx.Done():
+		case <-next:
+			next = time.After(pollInterval)
+			if o.suffers("stuck") {
+				continue
+			}
+			err = shardsql.Do(ctx, o.db, o.shard, func(ctx context.Context, tx *sql.Tx) (err error) {
+				marker, err = o.step(ctx, tx, passed)
+				return err
+			})
+			if err == nil && marker.marker != "" {
+				err, next = o.arrive(ctx, marker.marker), time.After(0)
+			}
+			passed = marker
+		}
+	}
+	return err
+}
+
+// step handles the events up to the next marker, which it returns. It moves the offsets over the marker that has just been passed.
+func (o *owner) step(ctx context.Context, tx *sql.Tx, passed event) (marker event, err error) {
+	const next = `SELECT id, n, k, marker FROM events e WHERE n > (SELECT min(n) FROM offsets WHERE %[1]s)
+		AND (marker <> '' OR (%[1]s AND n > (SELECT n FROM offsets o WHERE o.k = e.k))) ORDER BY n LIMIT 100`
+	events, err := read(ctx, tx, next, o.mine)
+	if err != nil {
+		return marker, err
+	}
+	var batch []event
+	var offset int64
+	for _, e := range events {
+		if e.marker != "" && e != passed {
+			marker = e
+			break
+		}
+		if offset = e.number; e.marker == "" {
+			batch = append(batch, e)
+		}
+	}
+	if offset > 0 {
+		if err := execute(ctx, tx, "UPDATE offsets SET n = %[1]d WHERE %[2]s AND n < %[1]d", offset, o.mine); err != nil {
+			return marker, err
+		}
+	}
+	return marker, o.record(ctx, tx, "loop", batch)
+}
+
+func (o *owner) arrive(ctx context.Context, name string) error {
+	value, err := o.value(ctx, o.shard)
+	if err != nil {
+		return err
+	}
+	return o.shard.Arrive(ctx, name, value)
+}

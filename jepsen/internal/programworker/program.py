@@ -1,0 +1,244 @@
+"""The generated application of the workload shard-faults, in Python; see main.go and handler.go.
+
+Its logic is written once, as coroutines. Under threads they call only blocking functions, so they never suspend, and
+`finish` runs them without an event loop.
+"""
+
+import asyncio
+import json
+import logging
+import os
+import random
+import sys
+import time
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from contextlib import suppress
+from datetime import datetime, timedelta, timezone
+from typing import Any
+
+import psycopg
+import pymysql
+
+import weir
+import weir.sql
+
+NAME, SOCKETS, *FEATURES = sys.argv[1:]
+TASKS = "asyncio" in FEATURES
+POLL_INTERVAL = 0.5
+WORK_TIME = 0.04
+
+Event = tuple[int, int, int, str]  # its id, number, key and marker
+Step = Callable[..., Coroutine[Any, Any, Any]]
+
+
+def open_database(name: str) -> Any:
+    size = 2 if "small-pool" in FEATURES else 8
+    url = f"host={SOCKETS} user=weir dbname={name} connect_timeout=2"
+    if TASKS:
+        return weir.sql.AsyncDatabase(lambda: psycopg.AsyncConnection.connect(url), size)
+    if "mysql" in FEATURES or "mariadb" in FEATURES:
+        return weir.sql.Database(
+            lambda: pymysql.connect(unix_socket=f"{SOCKETS}/socket", user="weir", database=name), size)
+    return weir.sql.Database(lambda: psycopg.connect(url), size)
+
+
+db, second = open_database("app"), open_database("second")
+
+
+def finish(step: Step) -> Callable[..., Any]:
+    """Returns the function in the style that the program passes to Weir."""
+    def blocking(*args: Any) -> Any:
+        try:
+            step(*args).send(None)
+        except StopIteration as end:
+            return end.value
+        raise RuntimeError("a step has suspended without an event loop")
+
+    return step if TASKS else blocking
+
+
+async def result(value: Any) -> Any:
+    """Returns the result of a call of Weir or of the driver, in either style."""
+    return await value if isinstance(value, Awaitable) else value
+
+
+async def sleep(seconds: float) -> None:
+    await result(asyncio.sleep(seconds)) if TASKS else time.sleep(seconds)
+
+
+async def read(tx: Any, query: str) -> list[Any]:
+    await result(tx.execute(query))
+    return [tuple(row) for row in await result(tx.fetchall())]
+
+
+def keys_of(shard: weir.Shard) -> str:
+    return f"k % {shard.count} = {shard.name}" if shard.count else f"k = {shard.name}"
+
+
+def measure_lags(owned: Sequence[weir.Assignment]) -> dict[str, float]:
+    with open("lags.json", encoding="utf-8") as file:
+        lags = {int(key): seconds for key, seconds in json.load(file).items()}
+    return {
+        s.name: max((lag for key, lag in lags.items() if (key % s.count if s.count else key) == int(s.name)), default=0)
+        for s in owned
+    }
+
+
+async def value(shard: weir.Shard) -> str:
+    async def count(tx: Any) -> str:
+        return str((await read(tx, f"SELECT count(*) FROM handled WHERE {keys_of(shard)}"))[0][0])
+
+    return str(await result(db.run(shard, finish(count), read_only=True)))
+
+
+async def act(shard: weir.Shard, barrier: weir.Barrier) -> None:
+    values = " ".join(f"{arrival.shard}/{arrival.shard_count}={arrival.value}" for arrival in barrier.arrivals)
+    look = "INSERT INTO seen SELECT '{}', {}, source, k, count(*) FROM handled GROUP BY source, k"
+
+    async def publish(tx: Any) -> None:
+        await result(tx.execute(look.format(barrier.name, 0)))
+        if "bulk" in FEATURES:
+            await result(tx.execute("SELECT repeat('x', 1000000) FROM pg_sleep(0.3), generate_series(1, 16)"))
+        else:
+            await sleep(0.3)
+        await result(tx.execute(look.format(barrier.name, 1)))
+        await result(tx.execute(f"INSERT INTO actions VALUES ('{barrier.name}', '{values}')"))
+
+    await result(db.once(shard, barrier, finish(publish)))
+
+
+class Owner:
+    """One call of the handler."""
+
+    def __init__(self, shard: weir.Shard) -> None:
+        self.shard = shard
+        self.mine = keys_of(shard)
+        self.arrives = "loop" not in FEATURES
+
+    def suffers(self, trouble: str) -> bool:
+        return os.path.exists(f"{trouble}-{self.shard.name}")
+
+    def check(self) -> None:
+        if self.suffers("fail") or os.path.exists(f"broken-{NAME}"):
+            raise RuntimeError("the harness makes this fail")
+
+    async def work(self, tx: Any, usual: float) -> None:
+        await sleep(2.5 if self.suffers("slow") else usual)
+        while self.suffers("hang") or self.suffers("hang-many"):
+            if self.shard.stopping.is_set():
+                raise TimeoutError("the call was given up")
+            await sleep(0.1)
+        if os.path.exists("flaky") and random.random() < 0.02:
+            raise RuntimeError("the harness makes this fail")
+        if self.suffers("slow-commit"):
+            await result(tx.execute("INSERT INTO slow_commits VALUES (1)"))
+        self.check()
+
+    async def record(self, tx: Any, source: str, events: list[Event]) -> None:
+        if not events:
+            return self.check()
+        if f"watermark-by-{source}" in FEATURES:
+            self.shard.advance(events[0][1] - 1)
+        for _, number, key, _ in events:
+            await result(tx.execute(f"INSERT INTO handled VALUES ('{source}', {key}, {number}, 0)"))
+        await self.work(tx, WORK_TIME)
+
+        async def mirror(inner: Any) -> None:
+            for _, number, _, _ in events:
+                await result(inner.execute(f"INSERT INTO mirror VALUES ({number})"))
+
+        if "nested" in FEATURES:
+            await result(second.run(self.shard, finish(mirror)))
+
+    async def poll(self) -> None:
+        async def batch(tx: Any) -> int:
+            events = await read(tx, f"SELECT n, n, k, '' FROM outbox WHERE {self.mine} ORDER BY n LIMIT 100")
+            for _, number, _, _ in events:
+                await result(tx.execute(f"DELETE FROM outbox WHERE n = {number}"))
+            await self.record(tx, "poll", events)
+            return len(events)
+
+        await result(db.poll(self.shard, finish(batch), POLL_INTERVAL, arrive=self.arrives))
+
+    async def consume(self) -> None:
+        async def batch(tx: Any, cursor: weir.sql.Cursor) -> None:
+            due = f"{self.mine} AND id > {cursor.after.id}"
+            events = await read(tx, f"SELECT id, n, k, marker FROM events WHERE {due} ORDER BY id LIMIT 100")
+            await self.record(tx, "consume", [event for event in events if cursor.take(event[2], (0, event[0]))])
+
+        await result(db.consume(
+            self.shard, "events", finish(batch), POLL_INTERVAL, table="events", column="id",
+            counter="" if "serial" in FEATURES else "event_counter", arrive=self.arrives,
+        ))
+
+    async def every(self) -> None:
+        seconds, takes = (20, 1.5) if "midnight" in FEATURES else (1, WORK_TIME)
+        interval = timedelta(seconds=seconds * 1.5 if "longer-periods" in FEATURES else seconds)
+
+        async def job(tx: Any, period: weir.sql.Period) -> None:
+            start, end = (round(at.timestamp() * 1000) for at in (period.start, period.end))
+            await result(tx.execute(f"INSERT INTO handled VALUES ('every', {self.shard.name}, {end}, {start})"))
+            await self.work(tx, takes)
+
+        await result(db.every(
+            self.shard, "job", finish(job), interval=interval, since=datetime.now(timezone.utc), arrive=self.arrives))
+
+    async def loop(self) -> None:
+        passed: Event | None = None
+        due = 0.0
+        while not self.shard.stopping.is_set():
+            wait = self.shard.wait_for_barrier_async if TASKS else self.shard.wait_for_barrier
+            if name := await result(wait(max(0, due - time.monotonic()))):
+                with suppress(weir.BarrierCanceled):
+                    await self.arrive(name)
+                if time.monotonic() < due:
+                    continue
+            due = time.monotonic() + POLL_INTERVAL
+            if self.suffers("stuck") or self.shard.stopping.is_set():
+                continue
+
+            async def step(tx: Any) -> Event | None:
+                return await self.step(tx, passed)
+
+            if passed := await result(db.run(self.shard, finish(step))):
+                await self.arrive(passed[3])
+                due = 0
+
+    async def step(self, tx: Any, passed: Event | None) -> Event | None:
+        events = await read(tx, f"""
+            SELECT id, n, k, marker FROM events e WHERE n > (SELECT min(n) FROM offsets WHERE {self.mine})
+            AND (marker <> '' OR ({self.mine} AND n > (SELECT n FROM offsets o WHERE o.k = e.k)))
+            ORDER BY n LIMIT 100""")
+        marker = next((event for event in events if event[3] and event != passed), None)
+        events = events[:events.index(marker)] if marker else events
+        if events:
+            offset = events[-1][1]
+            await result(tx.execute(f"UPDATE offsets SET n = {offset} WHERE {self.mine} AND n < {offset}"))
+        await self.record(tx, "loop", [event for event in events if not event[3]])
+        return marker
+
+    async def arrive(self, name: str) -> None:
+        await result((self.shard.arrive_async if TASKS else self.shard.arrive)(name, await value(self.shard)))
+
+
+async def handle(shard: weir.Shard) -> None:
+    owner = Owner(shard)
+    owner.check()
+    loops = [finish(getattr(owner, name)) for name in FEATURES if name in ("poll", "consume", "every", "loop")]
+    delay = 1 if "slow-start" in FEATURES else 0
+    await sleep(delay)
+    try:
+        together = weir.sql.together_async if TASKS else weir.sql.together
+        await result(loops[0]() if len(loops) == 1 else together(shard, *loops))
+    finally:
+        await sleep(delay)
+
+
+if __name__ == "__main__":
+    logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(message)s")
+    weir.run(weir.Config(
+        "jobs", name=NAME, lease=2, resizable="resizable" in FEATURES, arrival_value=finish(value),
+        on_barrier=finish(act) if "action" in FEATURES else None,
+        progress_deadline=4 if "deadline" in FEATURES else None,
+        lag=weir.Lag(measure_lags, limit=5) if "lag" in FEATURES else None,
+    ), finish(handle))
