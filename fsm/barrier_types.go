@@ -184,6 +184,10 @@ type BarrierOrder struct {
 	// Name is set for a group's barrier. Such an order applies to all shards of the worker, except that a write has Pairs and Arrivals.
 	Name     string
 	Arrivals []Arrival
+	// Token, Watermark and Owners are set for the write of a group's barrier. The action shuts every former owner out of its stores.
+	Token     Epoch
+	Watermark uint64
+	Owners    Owners
 }
 
 // BarrierDecision is an administrator's resolution of a barrier.

@@ -172,10 +172,10 @@ func (s *State) stopForPause(row Dispatcher, reason string, x entryContext) bool
 }
 
 // dispatchersOfFeed yields a changefeed's dispatchers. The caller must not change them meanwhile.
-func (s *State) dispatchersOfFeed(id ChangefeedID) iter.Seq[Dispatcher] {
+func (d *data) dispatchersOfFeed(id ChangefeedID) iter.Seq[Dispatcher] {
 	return func(yield func(Dispatcher) bool) {
-		for t := range s.Tables(id) {
-			for row := range s.DispatchersOfTable(t.ID) {
+		for t := range d.Tables(id) {
+			for row := range d.DispatchersOfTable(t.ID) {
 				if !yield(row) {
 					return
 				}

@@ -11,7 +11,11 @@ func (m *CreateGroup) Code(c *wire.Coder) {
 	wire.Uint32(c, &m.Count)
 	wire.Slice(c, &m.Shards, wire.Str[string])
 	m.Placement.code(c)
-	codeGroupSettings(c, &m.MaxPerWorker, &m.Protected, &m.Tolerance)
+	wire.Optional(c,
+		func(c *wire.Coder) { wire.Uint32(c, &m.MaxPerWorker) },
+		func(c *wire.Coder) { c.Bool(&m.Protected) },
+		m.Tolerance.code,
+	)
 }
 
 // Kind implements [Command].
@@ -35,15 +39,11 @@ func (*UpdateGroup) Kind() CommandKind { return KindUpdateGroup }
 func (m *UpdateGroup) Code(c *wire.Coder) {
 	wire.Str(c, &m.Name)
 	m.Placement.code(c)
-	codeGroupSettings(c, &m.MaxPerWorker, &m.Protected, &m.Tolerance)
-}
-
-// codeGroupSettings codes the optional fields of CreateGroup and UpdateGroup.
-func codeGroupSettings(c *wire.Coder, maxPerWorker *uint32, protected *bool, tolerance *Tolerance) {
 	wire.Optional(c,
-		func(c *wire.Coder) { wire.Uint32(c, maxPerWorker) },
-		func(c *wire.Coder) { c.Bool(protected) },
-		tolerance.code,
+		func(c *wire.Coder) { wire.Uint32(c, &m.MaxPerWorker) },
+		func(c *wire.Coder) { c.Bool(&m.Protected) },
+		m.Tolerance.code,
+		func(c *wire.Coder) { c.Bool(&m.ClearAction) },
 	)
 }
 

@@ -80,6 +80,11 @@ func (f *Changefeed) code(c *wire.Coder) {
 		f.Catalog.code,
 		func(c *wire.Coder) { c.Bool(&f.Protected) },
 		f.Tolerance.code,
+		func(c *wire.Coder) {
+			c.Bool(&f.HasAction)
+			c.Uint64(&f.ResumedMS)
+			c.Uint64(&f.Reached)
+		},
 	)
 }
 
@@ -207,7 +212,11 @@ func (b *Barrier) code(c *wire.Coder) {
 		c.Uint64(&b.EndedMS)
 		wire.Uint32(c, &b.Arrived)
 		c.Bool(&b.Canceling)
-	}, func(c *wire.Coder) { c.Bool(&b.Repeated) })
+	}, func(c *wire.Coder) { c.Bool(&b.Repeated) }, func(c *wire.Coder) {
+		wire.Uint(c, &b.Token)
+		c.Uint64(&b.Watermark)
+		b.Cancellation.code(c)
+	})
 }
 
 func (r *Request) code(c *wire.Coder) {

@@ -31,10 +31,11 @@ func (s *State) markStuck(x entryContext) {
 		op.StuckAt = x.index
 		s.setOperator(op)
 	}
-	var late []Barrier
+	var late, ofGroups []Barrier
 	for b := range s.barriers.all() {
 		if b.OfGroup() { // it is canceled instead; see settleGroupBarrier
 			s.markDirty(b.Key)
+			ofGroups = append(ofGroups, b)
 			continue
 		}
 		feed, _ := s.ChangefeedByID(b.Key.Changefeed)
@@ -42,6 +43,9 @@ func (s *State) markStuck(x entryContext) {
 		if newlyLate && feed.Status == ChangefeedRunning && len(late) < maxStuckPerTick {
 			late = append(late, b)
 		}
+	}
+	for _, b := range ofGroups {
+		s.cancelForOutage(b, x)
 	}
 	for _, b := range late {
 		b.StuckAt = x.index

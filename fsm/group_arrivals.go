@@ -194,7 +194,7 @@ func (d *data) noticeOf(group ChangefeedID) BarrierNotice {
 }
 
 // groupBarrierOrder returns the state of the newest barrier of a worker's group, as one order. Its Action is zero if there is nothing to
-// say. The leader adds the arrivals to a write order when it sends that.
+// say. The leader adds the arrivals and the owners to a write order when it sends that.
 func (d *data) groupBarrierOrder(n *Node) BarrierOrder {
 	group, _ := d.Group(n.Group)
 	b, known := d.GroupBarrier(group.BarrierKey(group.Chain.TS))
@@ -207,6 +207,7 @@ func (d *data) groupBarrierOrder(n *Node) BarrierOrder {
 		o.Action = ActionCancel
 	case b.Status == BarrierInWriting && b.WriterIncarnation == n.Incarnation:
 		o.Action, o.Permission, o.Pairs = ActionWrite, b.Permission, []Pair{{b.Writer, b.WriterEpoch}}
+		o.Token, o.Watermark = b.Token, b.Watermark
 	case !b.Begun():
 		o.Action = d.noticeOf(group.ID).Action
 	}

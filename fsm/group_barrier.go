@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"cmp"
 	"fmt"
 	"iter"
 	"slices"
@@ -26,7 +25,9 @@ import (
 //	     |                       |   ^
 //	     |          holder ended v   | another owner
 //	     |                     collecting, begun --forced cancellation--> void
-//	     +---deadline, cancellation, pause, park, older worker----------> void
+//	     +---deadline, cancellation, obstacle---------------------------> void
+//
+// group_action.go grants the permission, and group_barrier_obstacles.go and group_barrier_cancel.go have the paths to void.
 
 const (
 	// MaxBarrierShards bounds the arrivals of one barrier, which one order and one response carry.
@@ -131,48 +132,11 @@ func (m *RequestBarrier) apply(s *State, x entryContext) Verdict {
 	if hadNoEffect := b.Result == BarrierVoid && !b.Begun(); known && !hadNoEffect {
 		return accepted(s.barrierFacts(b))
 	}
-	if v := s.BarrierObstacle(&group); !v.OK() {
+	if v := s.RequestObstacle(&group); !v.OK() {
 		return v
 	}
 	return accepted(s.barrierFacts(s.openGroupBarrier(group, Barrier{Name: m.Name}, m.TimeoutMS, x)))
 }
-
-// BarrierObstacle rejects a new barrier that could not complete. It would stop the other shards for nothing.
-func (d *data) BarrierObstacle(group *Changefeed) Verdict {
-	if b, open := d.OpenGroupBarrier(group.ID); open {
-		return rejected(BarrierOpen, d.barrierFacts(b))
-	}
-	if group.stopped() {
-		return rejected(GroupPaused, feedFacts(*group))
-	}
-	f := feedFacts(*group)
-	for n := range d.Workers(group.Name) {
-		if !n.ended() && n.Barriers == 0 {
-			f.Node = n.Name
-			return rejected(BarrierUnsupported, f)
-		}
-	}
-	shards := 0
-	for t, row := range d.Shards(group.ID) {
-		if t.IsParked() {
-			return rejected(ShardParked, shardFacts(*group, t, row))
-		}
-		if shards++; shards > MaxBarrierShards {
-			f.Detail = tooManyShards
-			return rejected(BarrierUnsupported, f)
-		}
-	}
-	if shards == 0 {
-		f.Detail = noShards
-		return rejected(BarrierUnsupported, f)
-	}
-	return accepted(Facts{})
-}
-
-const (
-	tooManyShards = "the group has more than 10,000 shards"
-	noShards      = "the group has no shards"
-)
 
 // openGroupBarrier takes the name and the finder from b.
 func (s *State) openGroupBarrier(group Changefeed, b Barrier, timeoutMS uint64, x entryContext) Barrier {
@@ -185,52 +149,6 @@ func (s *State) openGroupBarrier(group Changefeed, b Barrier, timeoutMS uint64, 
 	s.setChangefeed(group)
 	s.setBarrier(b)
 	return b
-}
-
-// CancelBarrier ends a group's barrier without its action, so that the shards continue.
-type CancelBarrier struct {
-	Group, Name string
-	// Force also cancels a barrier whose action has begun. The shard that runs the action is stopped first, because the others must
-	// not continue while the action can still read. The action may commit meanwhile.
-	Force bool
-}
-
-func (m *CancelBarrier) apply(s *State, x entryContext) Verdict {
-	if err := CheckBarrierName(m.Name); err != nil {
-		return malformed(err.Error())
-	}
-	group, v := s.groupNamed(m.Group)
-	if !v.OK() {
-		return v
-	}
-	b, known := s.GroupBarrierNamed(&group, m.Name)
-	switch {
-	case !known:
-		return rejected(UnknownBarrier, Facts{Changefeed: group.Name, ChangefeedID: group.ID}.withBarrierName(m.Name))
-	case b.Result == BarrierWritten:
-		return rejected(BarrierCompleted, s.barrierFacts(b))
-	case b.Status == BarrierEnded:
-		return accepted(s.barrierFacts(b))
-	case b.Begun() && !m.Force:
-		return rejected(BarrierBegun, s.barrierFacts(b))
-	}
-	why := "it was canceled" + prefixed(" by ", x.by)
-	if row, _ := s.Dispatcher(b.Writer); b.heldBy(row) {
-		b.Canceling, b.Notes = true, why
-		s.setBarrier(b)
-		s.stopForPause(row, BarrierCanceled.String(), x)
-	} else {
-		s.voidGroupBarrier(b, why, x)
-	}
-	b, _ = s.GroupBarrier(b.Key)
-	return accepted(s.barrierFacts(b))
-}
-
-// interruptBarrier cancels a group's barrier that can no longer complete, unless its action has begun.
-func (s *State) interruptBarrier(group ChangefeedID, why string, x entryContext) {
-	if b, open := s.OpenGroupBarrier(group); open && !b.Begun() {
-		s.voidGroupBarrier(b, why, x)
-	}
 }
 
 // checkBarrierSupport keeps a worker that knows no barriers out of a group whose action has begun, since nothing would hold its shards.
@@ -250,17 +168,12 @@ func (m *RegisterNode) checkBarrierSupport(s *State) Verdict {
 
 // noteBarrierSupport is called for a node that has just registered.
 func (s *State) noteBarrierSupport(n *Node, x entryContext) {
-	if group, found := s.Group(n.Group); found && n.Barriers == 0 {
-		s.interruptBarrier(group.ID, "worker "+string(n.Name)+" has joined, and does not support barriers", x)
-	}
-}
-
-// voidGroupBarriers is for a restore. The lost cluster may have ended these barriers, after which the arrivals describe nothing.
-func (s *State) voidGroupBarriers(x entryContext) {
-	for _, b := range slices.Collect(s.barriers.all()) {
-		if b.OfGroup() {
-			s.voidGroupBarrier(b, "the cluster was restored to an earlier state", x)
-		}
+	switch group, found := s.Group(n.Group); {
+	case !found:
+	case n.Barriers == 0:
+		s.interruptBarrier(group.ID, Cancellation{Code: CancelWorkerUnsupported, Subject: string(n.Name)}, x)
+	case n.Barriers == BarriersAct:
+		s.recordAction(group)
 	}
 }
 
@@ -268,79 +181,23 @@ func (s *State) voidGroupBarriers(x entryContext) {
 func (s *State) settleGroupBarrier(b Barrier, sum tally, x entryContext) {
 	switch {
 	case b.Canceling:
-		s.voidGroupBarrier(b, b.Notes, x)
+		s.voidGroupBarrier(b, x)
 	case sum.members == 0:
-		s.voidGroupBarrier(b, noShards, x)
+		s.cancelGroupBarrier(b, Cancellation{Code: CancelNoShards}, x)
 	case b.Begun():
 		s.grantAction(b, x)
 	case sum.members > MaxBarrierShards:
-		s.voidGroupBarrier(b, tooManyShards, x)
+		s.cancelGroupBarrier(b, Cancellation{Code: CancelTooManyShards}, x)
 	case b.DeadlineMS <= s.meta.TimeMS:
-		s.voidGroupBarrier(b, s.describeOverdue(b, sum), x)
+		s.cancelGroupBarrier(b, s.overdue(b, sum), x)
 	case sum.behind == 0:
 		s.grantAction(b, x)
 	}
 }
 
-func (d *data) describeOverdue(b Barrier, sum tally) string {
-	for row := range d.BarrierMissing(b) {
-		t, _ := d.Table(row.Table)
-		return fmt.Sprintf("its deadline has passed, and %d of %d shards had not arrived, such as shard %s, which was %s",
-			sum.behind, sum.members, t.Name, row.Phase)
-	}
-	return "its deadline has passed, and no worker with the group's action had a shard"
-}
-
-// grantAction gives the permission to a shard whose worker has the action. While a release that adds an action is being deployed,
-// the other workers must not complete a barrier without it.
-func (s *State) grantAction(b Barrier, x entryContext) {
-	group, _ := s.ChangefeedByID(b.Key.Changefeed)
-	if group.Status != ChangefeedRunning {
-		return
-	}
-	row, found, hasAction := s.actorOf(&group, b.Key)
-	needsAction := hasAction || b.Begun()
-	if needsAction && !found {
-		return
-	}
-	if !b.Begun() {
-		b.Arrived = s.finalizeArrivals(b.Key)
-	}
-	if needsAction {
-		b.BegunAt, b.GrantedMS = cmp.Or(b.BegunAt, x.index), s.meta.TimeMS
-		s.issuePermission(b, row, x)
-		return
-	}
-	s.completeGroupBarrier(b, x)
-}
-
-// actorOf finds a placement that can run the action. It avoids one that is about to move.
-func (d *data) actorOf(group *Changefeed, key BarrierKey) (actor Dispatcher, found, hasAction bool) {
-	for n := range d.Workers(group.Name) {
-		if n.ended() || n.Barriers != BarriersAct {
-			continue
-		}
-		hasAction = true
-		for id := range d.waiting.of(uint64(n.Incarnation)) {
-			if row, _ := d.Dispatcher(DispatcherID(id)); row.canWrite(key) && row.Slot == 0 {
-				return row, true, true
-			}
-		}
-	}
-	return Dispatcher{}, false, hasAction
-}
-
 func (s *State) completeGroupBarrier(b Barrier, x entryContext) {
-	b.WrittenAt, b.Notes = x.index, ""
+	b.WrittenAt, b.Notes, b.Cancellation = x.index, "", Cancellation{}
 	s.endGroupBarrier(b, BarrierWritten, x)
-}
-
-func (s *State) voidGroupBarrier(b Barrier, why string, x entryContext) {
-	b.Notes = why
-	if !b.Begun() {
-		s.dropArrivals(b.Key)
-	}
-	s.endGroupBarrier(b, BarrierVoid, x)
 }
 
 // endGroupBarrier keeps the record apart from those of changefeeds, so that a busy group cannot make another forget its names.

@@ -1,12 +1,17 @@
 package fsm
 
 func groupBarrierSentences() map[Reason]func(Facts) explanation {
+	const stopsTheOthers = "a barrier would wait for it, and stop the other shards meanwhile"
 	return map[Reason]func(Facts) explanation{
 		BarrierOpen: func(f Facts) explanation {
 			return says("group %s has barrier %s open, and can have only one", f.Changefeed, f.BarrierName()).
 				next("retry after: weir group barrier --wait-only %s", GroupArguments(f.Changefeed, f.BarrierName()))
 		},
 		BarrierUnsupported: func(f Facts) explanation {
+			if f.Detail == noAction {
+				return says("group %s cannot have a barrier", f.Changefeed).because("%s", f.Detail).
+					next("start a worker that has the action; if it was removed on purpose, run: weir group update %s --clear-action", f.Changefeed)
+			}
 			if f.Node == "" {
 				return says("group %s cannot have a barrier", f.Changefeed).because("%s", f.Detail)
 			}
@@ -21,6 +26,14 @@ func groupBarrierSentences() map[Reason]func(Facts) explanation {
 		},
 		BarrierCompleted: func(f Facts) explanation {
 			return says("barrier %s of group %s has completed; nothing was changed", f.BarrierName(), f.Changefeed)
+		},
+		ShardFailing: func(f Facts) explanation {
+			return says("shard %s of group %s keeps failing", f.Table, f.Changefeed).because(stopsTheOthers).
+				next("fix the error that this shows: weir group explain %s", GroupArguments(f.Changefeed, f.Table))
+		},
+		ShardUnowned: func(f Facts) explanation {
+			return says("shard %s of group %s has no owner", f.Table, f.Changefeed).because(stopsTheOthers).
+				next("start a worker that can take it, or see why none does: weir group explain %s", GroupArguments(f.Changefeed, f.Table))
 		},
 		BarrierCanceled: singleReport,
 	}

@@ -49,15 +49,22 @@ func groupBarrierLog(seed uint64, level uint32) []fsm.Entry {
 func (l *level5Log) joinBarriers(group string) {
 	older, _ := l.state.Node(fsm.WorkerName(group, "old"))
 	l.do(&fsm.Goodbye{Node: older.Name, Incarnation: older.Incarnation})
+	removesAction := l.state.Meta().Level >= fsm.Level9 && l.pick(4) == 0
 	for _, name := range []string{"w1", "w2", "w3", "w4"} {
 		old, _ := l.state.Node(fsm.WorkerName(group, name))
-		if old.Barriers == 0 || l.pick(3) == 0 {
+		if old.Barriers == 0 || l.pick(3) == 0 || removesAction {
 			l.do(&fsm.Goodbye{Node: old.Name, Incarnation: old.Incarnation})
 		}
+		support := oneOf(l.level4Log, fsm.BarriersArrive, fsm.BarriersAct)
+		if removesAction {
+			support = fsm.BarriersArrive
+		}
 		l.do(&fsm.RegisterNode{
-			Node: fsm.WorkerName(group, name), Group: group, LeaseMS: 2000, ClockClass: 1, Protocol: 1, Resizable: true,
-			Barriers: oneOf(l.level4Log, fsm.BarriersArrive, fsm.BarriersAct),
+			Node: fsm.WorkerName(group, name), Group: group, LeaseMS: 2000, ClockClass: 1, Protocol: 1, Resizable: true, Barriers: support,
 		})
+	}
+	if removesAction {
+		l.do(&fsm.UpdateGroup{Name: group, ClearAction: true})
 	}
 }
 

@@ -40,6 +40,7 @@ func (m *CreateGroup) apply(s *State, x entryContext) Verdict {
 		Protected: m.Protected, Tolerance: m.Tolerance,
 	}
 	s.setChangefeed(group)
+	s.recordAction(group)
 	for i := range int(m.Count) {
 		s.addShard(group, strconv.Itoa(i), x)
 	}
@@ -200,14 +201,22 @@ type UpdateGroup struct {
 	MaxPerWorker uint32
 	Protected    bool
 	Tolerance    Tolerance
+	// ClearAction clears [Changefeed.HasAction], so that barriers complete without an action.
+	ClearAction bool
 }
 
 func (m *UpdateGroup) apply(s *State, _ entryContext) Verdict {
 	if v := s.checkGroupRules(m.Placement, m.MaxPerWorker, m.Protected, m.Tolerance); !v.OK() {
 		return v
 	}
+	if m.ClearAction {
+		if v := s.checkActionRemoved(m.Name); !v.OK() {
+			return v
+		}
+	}
 	group, v := s.groupNamed(m.Name)
 	if v.OK() {
+		group.HasAction = group.HasAction && !m.ClearAction
 		group.Placement, group.MaxPerWorker, group.Protected, group.Tolerance = m.Placement, m.MaxPerWorker, m.Protected, m.Tolerance
 		s.setChangefeed(group)
 	}

@@ -56,7 +56,7 @@ func (s *State) parkIfShard(row Dispatcher, why endCause, x entryContext) {
 	}
 	t.Parked = Parking{At: x.index, WallMS: x.wallMS, Reason: why.reason, Detail: why.detail}
 	s.setTable(t)
-	s.interruptBarrier(t.Changefeed, "shard "+t.Name+" was parked after a fatal error", x)
+	s.interruptBarrier(t.Changefeed, Cancellation{Code: CancelShardFatal, Subject: t.Name}, x)
 	if row.Phase == Stopping { // if it is the origin of a move, the destination must not start
 		s.stopForPause(row, ShardParked.String(), x)
 	}
@@ -69,7 +69,7 @@ func (s *State) parkOnRequest(t Table, x entryContext) {
 	}
 	t.Parked = Parking{At: x.index, WallMS: x.wallMS, Reason: ParkedOnRequest, Detail: prefixed("by ", x.by)}
 	s.setTable(t)
-	s.interruptBarrier(t.Changefeed, "shard "+t.Name+" was parked", x)
+	s.interruptBarrier(t.Changefeed, Cancellation{Code: CancelShardParked, Subject: t.Name}, x)
 	for _, row := range s.dispatchersOfTable(t.ID) {
 		s.stopForPause(row, ShardParked.String(), x)
 	}

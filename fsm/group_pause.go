@@ -20,7 +20,7 @@ func (m *PauseGroup) apply(s *State, x entryContext) Verdict {
 	if v := s.checkUnchanged(group, "", group.StatusAt, m.SeenIndex); !v.OK() {
 		return v
 	}
-	s.interruptBarrier(group.ID, "the group was paused", x)
+	s.interruptBarrier(group.ID, Cancellation{Code: CancelGroupPaused}, x)
 	return s.pause(group, x)
 }
 
@@ -36,6 +36,16 @@ type ResumeGroup struct {
 }
 
 func (m *ResumeGroup) apply(s *State, x entryContext) Verdict {
+	v := m.resume(s, x)
+	if v.OK() && s.avoidsHopelessBarriers() {
+		group, _ := s.Group(m.Name)
+		group.ResumedMS = s.meta.TimeMS
+		s.setChangefeed(group)
+	}
+	return v
+}
+
+func (m *ResumeGroup) resume(s *State, x entryContext) Verdict {
 	group, v := s.groupNamed(m.Name)
 	if !v.OK() {
 		return v

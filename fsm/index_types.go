@@ -237,10 +237,11 @@ func (q *positionIndex) move(from, to positionKey) {
 	}
 }
 
-// first returns the dispatcher of the changefeed with the lowest stored position.
-func (q *positionIndex) first(feed ChangefeedID) (k positionKey, ok bool) {
-	k, _, ok = tree.Ceiling(&q.tree, positionKey{feed: uint64(feed)})
-	return k, ok && k.feed == uint64(feed)
+// of yields the changefeed's dispatchers, lowest stored position first.
+func (q *positionIndex) of(feed ChangefeedID) iter.Seq[positionKey] {
+	return func(yield func(positionKey) bool) {
+		tree.From(&q.tree, positionKey{feed: uint64(feed)})(func(k positionKey, _ struct{}) bool { return k.feed == uint64(feed) && yield(k) })
+	}
 }
 
 // tallies tracks the progress of each open barrier's participants.

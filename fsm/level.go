@@ -24,7 +24,8 @@ const (
 	// Level8 deletes the text of workers that earlier releases have stored, and stops changefeeds without a pattern from taking new tables.
 	// It gives groups barriers, a watermark and a tolerance for failing shards, and separates parking from pausing.
 	Level8 = 8
-	// Level9 records the notes of a shard while it runs, and keeps them through a split or a merge. It is not released yet.
+	// Level9 records the notes of a shard while it runs, and keeps them through a split or a merge. It records that a group has an action,
+	// gives that a token, refuses barriers that cannot complete, and advances the watermark while shards are added. It is not released yet.
 	Level9 = 9
 	// MinLevel is the lowest level at which a cluster serves requests. Lower levels are only replayed.
 	MinLevel = Level8
@@ -99,7 +100,11 @@ func (s *State) raiseLevel(level uint32) {
 		s.limitScopesToNames()
 	}
 	needsOrigins := !s.atLevel(Level4) && level >= Level4
+	needsActions := !s.recordsActions() && level >= Level9
 	s.meta.Level = level
+	if needsActions {
+		s.recordActions()
+	}
 	if needsOrigins { // only now are origins stored
 		s.initOrigins()
 	}

@@ -130,3 +130,15 @@ func (d *data) separatesParkingFromPause() bool { return d.atRecordedLevel(Level
 // Before, only a final report set a shard's notes, and one without notes deleted them. So did a split, a merge, and a resume while
 // the shard had an owner.
 func (d *data) keepsNotesAcrossOwners() bool { return d.atRecordedLevel(Level9) }
+
+// Before, a barrier needed an action only while a live worker had one, and the action got neither a token nor the watermark.
+func (d *data) recordsActions() bool { return d.atRecordedLevel(Level9) }
+
+// Before, a requested barrier waited until its deadline for a shard that kept failing or had no owner.
+func (d *data) avoidsHopelessBarriers() bool { return d.atRecordedLevel(Level9) }
+
+// Before, the cause of a barrier's cancellation was stored as a sentence.
+func (d *data) codesCancellations() bool { return d.atRecordedLevel(Level9) }
+
+// Before, a new named shard held the watermark from its addition on, so a steady flow of them froze it.
+func (d *data) advancesPastNewShards() bool { return d.atRecordedLevel(Level9) }

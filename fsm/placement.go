@@ -197,6 +197,9 @@ func (s *State) placementEnded(row Dispatcher, why endCause, x entryContext) {
 			s.countFailure(&row)
 		}
 		s.endedUnordered(row, why, x)
+		if why.failure {
+			s.cancelForFailure(row.ID, x)
+		}
 	}
 	s.maybeFailFeed(row, phase == Stopping, why, x)
 }

@@ -116,8 +116,11 @@ const (
 	BarrierCompleted
 	BarrierCanceled // only an answer to a report
 	GroupChanged
+	// Feature level 9.
+	ShardFailing
+	ShardUnowned
 
-	lastReason = GroupChanged
+	lastReason = ShardUnowned
 )
 
 // String returns the stable code.
@@ -153,7 +156,7 @@ func (r Reason) String() string {
 		ResizeUnsupported: "RESIZE_UNSUPPORTED", ResizeTooLarge: "RESIZE_TOO_LARGE", GroupResized: "GROUP_RESIZED", GroupResizing: "GROUP_RESIZING",
 		GroupProtected: "GROUP_PROTECTED", BarrierOpen: "BARRIER_OPEN", BarrierUnsupported: "BARRIER_UNSUPPORTED",
 		BarrierBegun: "BARRIER_BEGUN", BarrierCompleted: "BARRIER_COMPLETED", BarrierCanceled: "BARRIER_CANCELED",
-		GroupChanged: "GROUP_CHANGED",
+		GroupChanged: "GROUP_CHANGED", ShardFailing: "SHARD_FAILING", ShardUnowned: "SHARD_UNOWNED",
 	}, r)
 }
 

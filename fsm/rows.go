@@ -130,6 +130,11 @@ type Changefeed struct {
 	Protected bool
 	// Tolerance is zero below level 8.
 	Tolerance Tolerance
+	// HasAction means that a group's barriers need an action; see group_action.go. ResumedMS is the state-machine time at which the
+	// group or some of its shards were last resumed. Reached is the lowest number of its running shards at WatermarkAt, which is above
+	// the watermark while shards are being added; see watermark.go. All three are zero below level 9.
+	HasAction          bool
+	ResumedMS, Reached uint64
 }
 
 // Table is a table of a changefeed, or a shard of a group.
@@ -315,6 +320,11 @@ type Barrier struct {
 	Canceling bool
 	// Repeated means that an earlier barrier of the same name had committed the action.
 	Repeated bool
+	// Token is that of the last permission, and Watermark the group's at the first. They are zero below level 9, as is Cancellation,
+	// whose sentence is then in Notes.
+	Token        Epoch
+	Watermark    uint64
+	Cancellation Cancellation
 }
 
 // Request is a verdict that is retained to deduplicate retries.

@@ -15,6 +15,12 @@ package fsm
 // A group's watermark is the lowest of the numbers that its shards report. A successor reports its own number, so a shard that is in no
 // running set holds the watermark where it is. The group's barriers have nothing to do with it.
 //
+// While named shards keep being added, there is always one that has not reported, so that rule alone would freeze the watermark. A
+// newcomer, which was added since the last advance and has never been placed, therefore allows one more advance. That goes only up to
+// the number which the running shards had reached before the newcomer existed (Changefeed.Reached). From then on, and in any case before
+// its first handler starts, it holds the watermark like any other shard. The scheduler places newcomers in waves, between which
+// all running shards have reported.
+//
 // "Checkpoint" in the names of commands and reasons means the watermark.
 
 func (m *AdvanceCheckpoint) apply(s *State, x entryContext) Verdict {
@@ -35,11 +41,45 @@ func (m *AdvanceCheckpoint) apply(s *State, x entryContext) Verdict {
 	if bound, holder := s.CheckpointBound(feed); bound.Less(m.To) {
 		return rejected(CheckpointTooFar, holder)
 	}
-	feed.Watermark, feed.WatermarkAt = m.To, x.index
+	to := m.To
+	if s.hasNewcomers(&feed) {
+		to.TS = max(min(to.TS, feed.Reached), feed.Watermark.TS)
+	}
+	if feed.Group.Kind == GroupNamed && s.advancesPastNewShards() {
+		feed.Reached = m.To.TS
+	}
+	feed.Watermark, feed.WatermarkAt = to, x.index
 	s.setChangefeed(feed)
 	s.evictBarriers()
-	f.At = m.To
+	f.At = to
 	return accepted(f)
+}
+
+// IsNewcomer reports whether a named shard was added since the last advance of its group's watermark, and has never been placed.
+func (d *data) IsNewcomer(group *Changefeed, row Dispatcher) bool {
+	if group.Group.Kind != GroupNamed || row.Phase != Absent || !d.advancesPastNewShards() {
+		return false
+	}
+	t, _ := d.Table(row.Table)
+	return row.PhaseAt == t.CreatedAt && t.CreatedAt > group.WatermarkAt
+}
+
+// hasNewcomers requires that no shard holds the watermark. Every absent shard is a newcomer then.
+func (d *data) hasNewcomers(group *Changefeed) bool {
+	for row := range d.AbsentDispatchers(group.ID) {
+		return d.IsNewcomer(group, row)
+	}
+	return false
+}
+
+// firstWithoutMinimum returns the dispatcher with the lowest stored position that is in no running set, and is no newcomer.
+func (d *data) firstWithoutMinimum(feed *Changefeed) (Dispatcher, bool) {
+	for k := range d.withoutMinimum.of(feed.ID) {
+		if row, _ := d.Dispatcher(k.id); !d.IsNewcomer(feed, row) {
+			return row, true
+		}
+	}
+	return Dispatcher{}, false
 }
 
 // checkNodes requires a minimum of at least m.To for every running set of the changefeed.
@@ -71,11 +111,10 @@ func noBound() Position { return Position{TS: ^uint64(0), Stage: stageEnd} }
 func (d *data) CheckpointBound(feed Changefeed) (Position, Facts) {
 	bound := noBound()
 	f := Facts{Changefeed: feed.Name, ChangefeedID: feed.ID, Run: feed.Run}
-	if k, ok := d.withoutMinimum.first(feed.ID); ok {
-		row, _ := d.Dispatcher(k.id)
+	if row, ok := d.firstWithoutMinimum(&feed); ok {
 		bound = feed.Watermark
 		if !feed.IsGroup() {
-			bound = bound.Max(k.at)
+			bound = bound.Max(row.Position)
 		}
 		f.Dispatcher, f.Epoch, f.Incarnation, f.Operator = row.ID, row.Epoch, row.Incarnation, row.Slot
 		f.Detail = row.Phase.String()

@@ -30,7 +30,7 @@ func (g *orderQueue) barriers(view *fsm.View, inc fsm.Incarnation, now clock.Rea
 		before, sent := g.sentBarriers[o.Key]
 		if !sent || !covers(&before.order, &o) || isDueAgain(&o, clock.MinElapsed(before.at, now)) {
 			before = sentBarrier{o, sendRecord{at: now}}
-			orders = append(orders, withArrivals(view, o))
+			orders = append(orders, withShards(view, o))
 		}
 		before.round = g.round
 		g.sentBarriers[o.Key] = before
@@ -59,10 +59,11 @@ func isDueAgain(o *fsm.BarrierOrder, elapsed time.Duration) bool {
 	return !isResult(o) && elapsed >= retransmitEvery
 }
 
-func withArrivals(view *fsm.View, o fsm.BarrierOrder) fsm.BarrierOrder {
+// withShards completes the order of an action. That reads all shards, so it is done only for an order that is sent.
+func withShards(view *fsm.View, o fsm.BarrierOrder) fsm.BarrierOrder {
 	if isAction(&o) {
 		b, _ := view.Barrier(o.Key)
-		o.Arrivals = slices.Collect(view.Arrivals(b))
+		o.Arrivals, o.Owners = slices.Collect(view.Arrivals(b)), view.OwnersOf(o.Key.Changefeed)
 	}
 	return o
 }

@@ -33,7 +33,7 @@ type setVersion struct{ hash, index uint64 }
 type addition struct {
 	feed fsm.ChangefeedID
 	pair session.Pair
-	// from is the start position.
+	// from is the start position, and zero for a shard.
 	from fsm.Position
 	// index is a log index at which the placement was in the set, or inFlight if none is known yet.
 	index uint64
@@ -45,14 +45,17 @@ func newSetHistory() *setHistory {
 	return &setHistory{versions: make(map[fsm.ChangefeedID][]setVersion)}
 }
 
-// proposing records the additions of reports that are about to be proposed. A group needs none; see watermarks.go.
+// proposing records the additions of reports that are about to be proposed.
 func (s *setHistory) proposing(view *fsm.View, reports []fsm.PlacementReport) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i := range reports {
 		row, ok := view.Dispatcher(reports[i].Dispatcher)
-		if _, _, isShard := view.ShardOf(row.ID); !ok || isShard || reports[i].What != fsm.ReportRunning {
+		if !ok || reports[i].What != fsm.ReportRunning {
 			continue
+		}
+		if _, _, isShard := view.ShardOf(row.ID); isShard {
+			row.Position = fsm.Position{} // its handler has not reported a number
 		}
 		s.added = append(s.added, addition{
 			feed: feedOf(view, row), pair: session.Pair{Dispatcher: row.ID, Epoch: row.Epoch}, from: row.Position, index: inFlight,

@@ -23,7 +23,7 @@ import (
 // rejects it if a set has changed. If a heartbeat describes an earlier set, setHistory converts its minimum.
 //
 // A group's watermark advances in the same way, from the numbers that its shards report. A shard that joins a set has not reported
-// one yet, so there is nothing to convert, and only a minimum over the current set counts.
+// one yet, so a minimum over an earlier set counts only if shards have merely left it.
 //
 // The holder of a watermark is whichever of these limits it. The leader records it for status displays.
 
@@ -177,14 +177,13 @@ func (r *leaderTerm) nodeMinimum(view *fsm.View, feed *fsm.Changefeed, inc fsm.I
 	set, heard := c.runningSet(feed.ID)
 	_, hash := view.RunningSet(feed.ID, inc)
 	least, known := set.Minimum, heard && set.SetHash == hash
-	if feed.IsGroup() {
-		h.Dispatcher = set.Slowest
-	} else {
-		c.history.record(view, feed.ID, inc)
-		if heard && !known {
-			least, known = c.history.currentMinimum(set)
-		}
+	c.history.record(view, feed.ID, inc)
+	if heard && !known {
+		least, known = c.history.currentMinimum(set)
+		hasNewShard := feed.IsGroup() && least != set.Minimum
+		known = known && !hasNewShard
 	}
+	h.Dispatcher = set.Slowest
 	switch {
 	case known:
 		h.Kind, h.At = HolderNode, least

@@ -13,6 +13,15 @@ type Barrier struct {
 	Name string
 	// Arrivals has an element for each shard. It is the same in every attempt of the action, even if shards have moved or split since.
 	Arrivals []Arrival
+	// Token fences the action in any store: write only if the store has no higher token. Each shard that takes the action over gets a
+	// higher one, as does each later barrier, also after a restore of the cluster. When the same shard calls the action again after an
+	// error, Token is unchanged, so the store must accept an equal one. It does not fit a float64, and is 0 below feature level 9.
+	Token uint64
+	// Sequence is the barrier's number in its group, and is the same in every attempt. Canceled barriers leave gaps. It goes back when
+	// the cluster is restored or the group is created again, so only Token can fence.
+	Sequence uint64
+	// Watermark is the group's watermark when the action first began. Every shard had reached it. It is 0 below feature level 9.
+	Watermark int64
 }
 
 // Arrival is the value with which a shard has arrived at a barrier.
@@ -68,7 +77,10 @@ func (c Config) useBarriers(w *worker.Worker) {
 		w.ArrivalValue = func(ctx context.Context, s *worker.Shard) (string, error) { return c.ArrivalValue(ctx, (*Shard)(s)) }
 	}
 	w.OnBarrier = func(ctx context.Context, s *worker.Shard, action *worker.Action) error {
-		b := Barrier{Name: action.Name, Arrivals: make([]Arrival, len(action.Arrivals))}
+		b := Barrier{
+			Name: action.Name, Arrivals: make([]Arrival, len(action.Arrivals)),
+			Token: action.Token, Sequence: action.Sequence, Watermark: int64(action.Watermark),
+		}
 		for i, a := range action.Arrivals {
 			b.Arrivals[i] = Arrival{Shard: a.Shard, Count: int(a.Count), Value: a.Value}
 		}

@@ -78,7 +78,7 @@ func barrierError(b *weirv1.GroupBarrier) error {
 	m := advice.Sayf("barrier %s of group %s has completed, but its values are not available", b.GetName(), b.GetGroup())
 	switch {
 	case b.GetState() != weirv1.GroupBarrierState_GROUP_BARRIER_STATE_COMPLETED:
-		e.Reason = ReasonBarrierCanceled
+		e.Reason, e.Facts["cancel_code"] = ReasonBarrierCanceled, b.GetCancelCode()
 		m = advice.Sayf("barrier %s of group %s has not completed", b.GetName(), b.GetGroup()).Because("%s", b.GetCancelCause())
 		if b.GetBegun() {
 			return e.saying(m.Next("check whether its action, which had begun, has committed; another barrier needs another name"))

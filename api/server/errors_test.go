@@ -114,7 +114,7 @@ func TestEveryVerdictSurvivesTheWire(t *testing.T) {
 		fsm.GroupChanged: codes.Aborted,
 		fsm.GroupResized: codes.FailedPrecondition, fsm.GroupResizing: codes.FailedPrecondition, fsm.GroupProtected: codes.FailedPrecondition,
 		fsm.BarrierOpen: codes.FailedPrecondition, fsm.BarrierUnsupported: codes.FailedPrecondition, fsm.BarrierBegun: codes.FailedPrecondition,
-		fsm.BarrierCompleted: codes.FailedPrecondition,
+		fsm.BarrierCompleted: codes.FailedPrecondition, fsm.ShardFailing: codes.FailedPrecondition, fsm.ShardUnowned: codes.FailedPrecondition,
 		// These are never a command's verdict. If one is, it must be reported as an internal error.
 		fsm.ReportCounted: codes.Internal, fsm.ReportInert: codes.Internal, fsm.ReportStale: codes.Aborted, fsm.BarrierCanceled: codes.Internal,
 	}

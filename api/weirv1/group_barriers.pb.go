@@ -179,8 +179,12 @@ type GroupBarrier struct {
 	// Only in the response to RequestBarrier: a barrier of this name had already ended, so the request has stopped no shard, and the
 	// values are those of that earlier time.
 	EndedBeforeRequest bool `protobuf:"varint,22,opt,name=ended_before_request,json=endedBeforeRequest,proto3" json:"ended_before_request,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// Why it was canceled, for programs: "on_request", "deadline", "group_paused", "shard_parked", "shard_fatal_error", "shard_failing",
+	// "shard_unowned", "worker_unsupported", "no_worker_has_action", "no_shards", "too_many_shards" or "cluster_restored". It is empty
+	// if that happened below feature level 9.
+	CancelCode    string `protobuf:"bytes,23,opt,name=cancel_code,json=cancelCode,proto3" json:"cancel_code,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GroupBarrier) Reset() {
@@ -365,6 +369,13 @@ func (x *GroupBarrier) GetEndedBeforeRequest() bool {
 		return x.EndedBeforeRequest
 	}
 	return false
+}
+
+func (x *GroupBarrier) GetCancelCode() string {
+	if x != nil {
+		return x.CancelCode
+	}
+	return ""
 }
 
 // MissingShard is a shard that has not arrived at a barrier.
@@ -1227,7 +1238,7 @@ var File_weir_v1_group_barriers_proto protoreflect.FileDescriptor
 
 const file_weir_v1_group_barriers_proto_rawDesc = "" +
 	"\n" +
-	"\x1cweir/v1/group_barriers.proto\x12\aweir.v1\x1a\x16weir/v1/barriers.proto\x1a\x14weir/v1/common.proto\"\x89\x06\n" +
+	"\x1cweir/v1/group_barriers.proto\x12\aweir.v1\x1a\x16weir/v1/barriers.proto\x1a\x14weir/v1/common.proto\"\xaa\x06\n" +
 	"\fGroupBarrier\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -1252,7 +1263,9 @@ const file_weir_v1_group_barriers_proto_rawDesc = "" +
 	"\aopen_ms\x18\x14 \x01(\x04R\x06openMs\x12\x1d\n" +
 	"\n" +
 	"timeout_ms\x18\x15 \x01(\x04R\ttimeoutMs\x120\n" +
-	"\x14ended_before_request\x18\x16 \x01(\bR\x12endedBeforeRequest\"z\n" +
+	"\x14ended_before_request\x18\x16 \x01(\bR\x12endedBeforeRequest\x12\x1f\n" +
+	"\vcancel_code\x18\x17 \x01(\tR\n" +
+	"cancelCode\"z\n" +
 	"\fMissingShard\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\tR\x05shard\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x10\n" +

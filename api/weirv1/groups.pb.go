@@ -130,7 +130,7 @@ type Group struct {
 	MaxFailingShards *uint32 `protobuf:"varint,24,opt,name=max_failing_shards,json=maxFailingShards,proto3,oneof" json:"max_failing_shards,omitempty"`
 	// Log index of the last change of its status.
 	StatusAt uint64 `protobuf:"varint,25,opt,name=status_at,json=statusAt,proto3" json:"status_at,omitempty"`
-	// Number of the parked shards that a user has parked. They raise no concern. Not set in watches.
+	// Number of the parked shards that a user has parked. They raise a concern only by blocking barriers or the watermark. Not set in watches.
 	ParkedOnRequest uint32 `protobuf:"varint,26,opt,name=parked_on_request,json=parkedOnRequest,proto3" json:"parked_on_request,omitempty"`
 	// Number of shards that have a problem of their own, and how many of those the group tolerates at present. Not set in watches.
 	Failing          uint32 `protobuf:"varint,27,opt,name=failing,proto3" json:"failing,omitempty"`
@@ -138,7 +138,9 @@ type Group struct {
 	// Up to ten of those shards: the ones whose problems began last, newest first. Not set in watches.
 	FailingShards []*FailingShard `protobuf:"bytes,29,rep,name=failing_shards,json=failingShards,proto3" json:"failing_shards,omitempty"`
 	// Up to ten shards with the highest lags, highest first. Not set in watches.
-	HighestLags   []*GroupLag `protobuf:"bytes,30,rep,name=highest_lags,json=highestLags,proto3" json:"highest_lags,omitempty"`
+	HighestLags []*GroupLag `protobuf:"bytes,30,rep,name=highest_lags,json=highestLags,proto3" json:"highest_lags,omitempty"`
+	// A worker has declared an action, so no barrier completes without one. See UpdateGroupRequest.clear_action.
+	HasAction     bool `protobuf:"varint,31,opt,name=has_action,json=hasAction,proto3" json:"has_action,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -381,6 +383,13 @@ func (x *Group) GetHighestLags() []*GroupLag {
 		return x.HighestLags
 	}
 	return nil
+}
+
+func (x *Group) GetHasAction() bool {
+	if x != nil {
+		return x.HasAction
+	}
+	return false
 }
 
 // FailingShard is a shard that has a problem of its own.
@@ -1380,8 +1389,10 @@ type UpdateGroupRequest struct {
 	Protected bool `protobuf:"varint,6,opt,name=protected,proto3" json:"protected,omitempty"`
 	// As in Group. To restore the default, name the field in update_fields and leave it unset.
 	MaxFailingShards *uint32 `protobuf:"varint,7,opt,name=max_failing_shards,json=maxFailingShards,proto3,oneof" json:"max_failing_shards,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Clear Group.has_action, which is rejected while a live worker has the action. An empty update_fields then changes no rule.
+	ClearAction   bool `protobuf:"varint,8,opt,name=clear_action,json=clearAction,proto3" json:"clear_action,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UpdateGroupRequest) Reset() {
@@ -1461,6 +1472,13 @@ func (x *UpdateGroupRequest) GetMaxFailingShards() uint32 {
 		return *x.MaxFailingShards
 	}
 	return 0
+}
+
+func (x *UpdateGroupRequest) GetClearAction() bool {
+	if x != nil {
+		return x.ClearAction
+	}
+	return false
 }
 
 // UpdateGroupResponse confirms the change.
@@ -2867,7 +2885,7 @@ var File_weir_v1_groups_proto protoreflect.FileDescriptor
 
 const file_weir_v1_groups_proto_rawDesc = "" +
 	"\n" +
-	"\x14weir/v1/groups.proto\x12\aweir.v1\x1a\x19weir/v1/changefeeds.proto\x1a\x14weir/v1/common.proto\x1a\x19weir/v1/dispatchers.proto\x1a\x1cweir/v1/group_barriers.proto\x1a\x16weir/v1/overview.proto\"\xf5\b\n" +
+	"\x14weir/v1/groups.proto\x12\aweir.v1\x1a\x19weir/v1/changefeeds.proto\x1a\x14weir/v1/common.proto\x1a\x19weir/v1/dispatchers.proto\x1a\x1cweir/v1/group_barriers.proto\x1a\x16weir/v1/overview.proto\"\x94\t\n" +
 	"\x05Group\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12,\n" +
@@ -2903,7 +2921,9 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\afailing\x18\x1b \x01(\rR\afailing\x12+\n" +
 	"\x11tolerated_failing\x18\x1c \x01(\rR\x10toleratedFailing\x12<\n" +
 	"\x0efailing_shards\x18\x1d \x03(\v2\x15.weir.v1.FailingShardR\rfailingShards\x124\n" +
-	"\fhighest_lags\x18\x1e \x03(\v2\x11.weir.v1.GroupLagR\vhighestLagsB\x15\n" +
+	"\fhighest_lags\x18\x1e \x03(\v2\x11.weir.v1.GroupLagR\vhighestLags\x12\x1d\n" +
+	"\n" +
+	"has_action\x18\x1f \x01(\bR\thasActionB\x15\n" +
 	"\x13_max_failing_shards\"<\n" +
 	"\fFailingShard\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\tR\x05shard\x12\x16\n" +
@@ -2990,7 +3010,7 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\x12ListGroupsResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12&\n" +
 	"\x06groups\x18\x02 \x03(\v2\x0e.weir.v1.GroupR\x06groups\x12&\n" +
-	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"\xcf\x02\n" +
+	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"\xf2\x02\n" +
 	"\x12UpdateGroupRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x125\n" +
@@ -2998,7 +3018,8 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\rupdate_fields\x18\x04 \x03(\tR\fupdateFields\x121\n" +
 	"\x15max_shards_per_worker\x18\x05 \x01(\rR\x12maxShardsPerWorker\x12\x1c\n" +
 	"\tprotected\x18\x06 \x01(\bR\tprotected\x121\n" +
-	"\x12max_failing_shards\x18\a \x01(\rH\x00R\x10maxFailingShards\x88\x01\x01B\x15\n" +
+	"\x12max_failing_shards\x18\a \x01(\rH\x00R\x10maxFailingShards\x88\x01\x01\x12!\n" +
+	"\fclear_action\x18\b \x01(\bR\vclearActionB\x15\n" +
 	"\x13_max_failing_shards\"F\n" +
 	"\x13UpdateGroupResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\"\xb8\x01\n" +

@@ -2787,7 +2787,15 @@ type BarrierOrder struct {
 	// The name of a group's barrier. Unless it is a write, such an order applies to all shards of the worker.
 	Name string `protobuf:"bytes,11,opt,name=name,proto3" json:"name,omitempty"`
 	// For the write of a group's barrier, which is its action: the values of all shards.
-	Arrivals      []*Arrival `protobuf:"bytes,12,rep,name=arrivals,proto3" json:"arrivals,omitempty"`
+	Arrivals []*Arrival `protobuf:"bytes,12,rep,name=arrivals,proto3" json:"arrivals,omitempty"`
+	// For the action: its fencing token, which rises with each permission, and the group's watermark at the first permission. Both are 0
+	// below feature level 9.
+	Token     uint64 `protobuf:"varint,13,opt,name=token,proto3" json:"token,omitempty"`
+	Watermark int64  `protobuf:"varint,14,opt,name=watermark,proto3" json:"watermark,omitempty"`
+	// For the action: the tokens of the group's current placements in ascending order, and the last token that the cluster has issued.
+	// Any other token of the group up to newest_token is that of a former owner.
+	OwnerTokens   []uint64 `protobuf:"varint,15,rep,packed,name=owner_tokens,json=ownerTokens,proto3" json:"owner_tokens,omitempty"`
+	NewestToken   uint64   `protobuf:"varint,16,opt,name=newest_token,json=newestToken,proto3" json:"newest_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2904,6 +2912,34 @@ func (x *BarrierOrder) GetArrivals() []*Arrival {
 		return x.Arrivals
 	}
 	return nil
+}
+
+func (x *BarrierOrder) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *BarrierOrder) GetWatermark() int64 {
+	if x != nil {
+		return x.Watermark
+	}
+	return 0
+}
+
+func (x *BarrierOrder) GetOwnerTokens() []uint64 {
+	if x != nil {
+		return x.OwnerTokens
+	}
+	return nil
+}
+
+func (x *BarrierOrder) GetNewestToken() uint64 {
+	if x != nil {
+		return x.NewestToken
+	}
+	return 0
 }
 
 // TableMove gives the names under which the changefeed replicates a table before and after a barrier.
@@ -3909,7 +3945,7 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\boperator\x18\x04 \x01(\x04R\boperator\x12!\n" +
 	"\x04work\x18\x05 \x01(\v2\r.weir.v1.WorkR\x04work\x121\n" +
 	"\n" +
-	"stop_cause\x18\x06 \x01(\x0e2\x12.weir.v1.StopCauseR\tstopCause\"\xb1\x03\n" +
+	"stop_cause\x18\x06 \x01(\x0e2\x12.weir.v1.StopCauseR\tstopCause\"\xab\x04\n" +
 	"\fBarrierOrder\x12%\n" +
 	"\x03key\x18\x01 \x01(\v2\x13.weir.v1.BarrierKeyR\x03key\x12.\n" +
 	"\x06action\x18\x02 \x01(\x0e2\x16.weir.v1.BarrierActionR\x06action\x12\x1e\n" +
@@ -3925,7 +3961,11 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\x05moves\x18\n" +
 	" \x03(\v2\x12.weir.v1.TableMoveR\x05moves\x12\x12\n" +
 	"\x04name\x18\v \x01(\tR\x04name\x12,\n" +
-	"\barrivals\x18\f \x03(\v2\x10.weir.v1.ArrivalR\barrivals\"r\n" +
+	"\barrivals\x18\f \x03(\v2\x10.weir.v1.ArrivalR\barrivals\x12\x14\n" +
+	"\x05token\x18\r \x01(\x04R\x05token\x12\x1c\n" +
+	"\twatermark\x18\x0e \x01(\x03R\twatermark\x12!\n" +
+	"\fowner_tokens\x18\x0f \x03(\x04R\vownerTokens\x12!\n" +
+	"\fnewest_token\x18\x10 \x01(\x04R\vnewestToken\"r\n" +
 	"\tTableMove\x12\x1b\n" +
 	"\tsource_id\x18\x01 \x01(\rR\bsourceId\x12%\n" +
 	"\x04from\x18\x02 \x01(\v2\x11.weir.v1.TableRefR\x04from\x12!\n" +

@@ -138,7 +138,7 @@ func TestGoldenEntriesOfLevel4(t *testing.T) {
 		cmd, _ := fsm.NewCommand(kind)
 		n := uint64(kind) * 100
 		fill(reflect.ValueOf(cmd).Elem(), &n)
-		for _, later := range []string{"MaxPerWorker", "Tolerance", "SeenIndex", "Failed"} { // added by levels 5 and 8
+		for _, later := range []string{"MaxPerWorker", "Tolerance", "SeenIndex", "Failed", "ClearAction"} { // added by levels 5, 8 and 9
 			if field := reflect.ValueOf(cmd).Elem().FieldByName(later); field.IsValid() && (later != "Failed" || kind == fsm.KindResumeGroup) {
 				field.SetZero()
 			}

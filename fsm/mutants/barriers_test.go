@@ -314,8 +314,8 @@ func barrierMutants() []mutant {
 			id: "what-does-not-run-does-not-count", rules: []string{"invariant 13", "B16"},
 			breaks:   "the watermark passes an unplaced dispatcher",
 			file:     mark,
-			old:      "if k, ok := d.withoutMinimum.first(feed.ID); ok {",
-			new:      "if k, ok := d.withoutMinimum.first(feed.ID); ok && k.at == (Position{}) {",
+			old:      "if row, ok := d.firstWithoutMinimum(&feed); ok {",
+			new:      "if row, ok := d.firstWithoutMinimum(&feed); ok && row.Position == (Position{}) {",
 			catchers: []catcher{test("TestField_B16")},
 		},
 		{

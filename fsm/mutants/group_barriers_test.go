@@ -4,6 +4,8 @@ import "slices"
 
 const (
 	groupBarrierFile = "fsm/group_barrier.go"
+	obstaclesFile    = "fsm/group_barrier_obstacles.go"
+	cancelFile       = "fsm/group_barrier_cancel.go"
 	arrivalsFile     = "fsm/group_arrivals.go"
 )
 
@@ -13,7 +15,7 @@ func groupBarrierMutants() []mutant {
 		caughtBy("group_barrier", "invariant 19", []mutant{
 			{
 				id: "two-group-barriers", breaks: "a second barrier opens while shards wait at the first",
-				file: groupBarrierFile, old: "if b, open := d.OpenGroupBarrier(group.ID); open {",
+				file: obstaclesFile, old: "if b, open := d.OpenGroupBarrier(group.ID); open {",
 				new: "if b, open := d.OpenGroupBarrier(group.ID); open && b.Begun() {",
 			},
 			{
@@ -38,11 +40,11 @@ func groupBarrierMutants() []mutant {
 		caughtBy("group_barrier_cancel", "invariant 19", []mutant{
 			{
 				id: "action-canceled-without-force", breaks: "a barrier whose action may have committed is reported as canceled",
-				file: groupBarrierFile, old: "case b.Begun() && !m.Force:", new: "case b.Begun() && !m.Force && b.Canceling:",
+				file: cancelFile, old: "case b.Begun() && !m.Force:", new: "case b.Begun() && !m.Force && b.Canceling:",
 			},
 			{
 				id: "shards-continue-during-an-action", breaks: "a forced cancellation releases the shards before the action has stopped",
-				file: groupBarrierFile, old: "b.heldBy(row) {", new: "b.heldBy(row) && !m.Force {",
+				file: cancelFile, old: "b.heldBy(row) {", new: "b.heldBy(row) && !m.Force {",
 			},
 		}),
 		caughtBy("group_watermark", "invariant 20", []mutant{

@@ -28,7 +28,7 @@ func buildChangeShards(a *args) fsm.Command {
 func buildUpdateGroup(a *args) fsm.Command {
 	return &fsm.UpdateGroup{
 		Name: a.word("a group"), Placement: a.placementRules(), MaxPerWorker: uint32(a.number("max-per-worker", 0, 32)),
-		Protected: a.boolean("protected", false), Tolerance: a.tolerance(),
+		Protected: a.boolean("protected", false), Tolerance: a.tolerance(), ClearAction: a.boolean("clear-action", false),
 	}
 }
 

@@ -171,6 +171,9 @@ func printFeedFacts(p *printer, was, is fsm.Changefeed) {
 	if was.Watermark != is.Watermark {
 		p.line("  %s %s: watermark %s -> %s", is.Noun(), name, was.Watermark, is.Watermark)
 	}
+	if was.HasAction != is.HasAction {
+		p.line("  group %s: has-action=%t", name, is.HasAction)
+	}
 	if was.Source != is.Source {
 		p.line("  changefeed %s: source %s -> %s", name, quote(was.Source), quote(is.Source))
 	}

@@ -112,6 +112,8 @@ func barrierLine(v *fsm.View, b fsm.Barrier) string {
 	line.addIf(b.Unknown, "unknown")
 	line.addIf(b.StuckAt != 0, "stuck")
 	line.addIf(b.Notes != "", "notes=%s", quote(b.Notes))
+	line.addIf(b.Token != 0, "token=%s watermark=%d", b.Token, b.Watermark)
+	line.addIf(b.Cancellation.Code != 0, "canceled=%s cause=%s", b.Cancellation.Code, quote(b.CancelCause()))
 	return line.String()
 }
 

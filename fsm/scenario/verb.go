@@ -72,7 +72,10 @@ func commandVerbs() []verb {
 			usage: "NAME [count=] [shards=NAME,...] [require=KEY=VALUE,...] [spread-by=KEY] [max-per-worker=] [protected=] [max-failing=]",
 		},
 		{name: "change-shards", usage: "GROUP [add=NAME,...] [remove=NAME,...] [park=NAME,...] [seen=INDEX]", build: buildChangeShards},
-		{name: "update-group", usage: "GROUP [require=KEY=VALUE,...] [spread-by=KEY] [max-per-worker=] [protected=] [max-failing=]", build: buildUpdateGroup},
+		{
+			name: "update-group", build: buildUpdateGroup,
+			usage: "GROUP [require=KEY=VALUE,...] [spread-by=KEY] [max-per-worker=] [protected=] [max-failing=] [clear-action=]",
+		},
 		{name: "resize-group", usage: "GROUP [count=] [min=] [max=] [split-rate=] [merge-rate=]", build: buildResizeGroup},
 		{name: "reshard", usage: "DISPATCHER,... count= [targets=NODE,...]", build: buildReshard},
 		{name: "pause-group", usage: "GROUP [seen=INDEX]", build: buildPauseGroup},

@@ -9,6 +9,9 @@ import (
 // evacuate moves work off nodes that are draining, and off nodes that cannot reach its source or sink.
 func (p *planner) evacuate() {
 	for _, n := range p.draining {
+		if !n.shuttingDown && p.awaitsBarrier() {
+			continue
+		}
 		p.vacate(n, "its owner is draining", func(f *feed) bool {
 			return slices.ContainsFunc(p.nodes, func(to *node) bool { return to.free() && p.eligible(f, to) })
 		})

@@ -24,6 +24,8 @@ type node struct {
 	ejected, onTrial bool
 	// warms means that a move to the worker waits for fsm.HandOver, and leaving that such a worker is shutting down.
 	warms, leaving bool
+	// shuttingDown is also set for a worker without warm-ups.
+	shuttingDown bool
 
 	placements uint64 // current and incoming, including planned ones
 	capacity   uint64
@@ -76,7 +78,7 @@ func (r *round) readNodes() {
 			continue
 		}
 		n := r.readNode(&row, f)
-		n.leaving = leaving && n.warms
+		n.shuttingDown, n.leaving = leaving, leaving && n.warms
 		r.nodeOf[n.incarnation] = n
 		if row.Draining {
 			f.draining = append(f.draining, n)

@@ -39,15 +39,16 @@ func (p *planner) plan() {
 	if p.ops.overflow {
 		return
 	}
+	p.supplyActor()
 	p.evacuate()
 	if p.ops.reshards == 0 { // the loads are about to change
 		p.optimize()
 	}
-	if p.isGroup() {
-		p.resize()
-	} else {
+	if !p.isGroup() {
 		p.split()
 		p.merge()
+	} else if !p.awaitsBarrier() {
+		p.resize()
 	}
 }
 
@@ -107,6 +108,8 @@ type planner struct {
 	// hasWarmUpFailures saves the lookups of those records in a group that has none.
 	hasWarmUpFailures bool
 	steps             []fsm.ResizeStep // see resizeSteps
+	// holdsNewcomers is the result of awaitsWatermark, or nil until it is first needed.
+	holdsNewcomers *bool
 
 	proposals []fsm.Proposal
 	reasons   []string

@@ -10,7 +10,7 @@ import (
 	"github.com/weir-project/weir/internal/base/advice"
 )
 
-// The reason codes about barriers. Workers report the last two as stalls.
+// The reason codes about barriers. Workers also report the last two as stalls.
 const (
 	ReasonBarrierWaiting      = "BARRIER_WAITING"
 	ReasonBarrierTimedOut     = "BARRIER_TIMED_OUT"
@@ -169,27 +169,29 @@ func (e *Evaluator) missing(b fsm.Barrier, row fsm.Dispatcher) Missing {
 }
 
 // barrierProblems reports a barrier that keeps the shards waiting, or else one that has just missed its deadline.
-func (e *Evaluator) barrierProblems() []problem {
+func (e *Evaluator) barrierProblems(c *census) []problem {
 	for b := range e.View.GroupBarriers(&e.group) {
 		if b.Status == fsm.BarrierEnded {
 			return e.timedOutBarrier(b)
 		}
-		if f, found := e.waitingBarrier(b); found {
+		if f, found := e.waitingBarrier(c, b); found {
 			return []problem{{f, neverByAge}}
 		}
 	}
 	return nil
 }
 
-func (e *Evaluator) waitingBarrier(b fsm.Barrier) (Finding, bool) {
+func (e *Evaluator) waitingBarrier(c *census, b fsm.Barrier) (Finding, bool) {
 	openMS := e.meta.TimeMS - b.OpenedMS
-	isBrief := openMS < min(briefBarrierMS, (b.DeadlineMS-b.OpenedMS)/4)
+	// No outage cancels a barrier in the stream, so the shards that have found it wait for a person.
+	isObstructed := !b.Requested() && !b.Begun() && (c.keepsFailing() || e.View.BarrierOutage(&e.group).Code != 0)
+	isBrief := !isObstructed && openMS < min(briefBarrierMS, (b.DeadlineMS-b.OpenedMS)/4)
 	if isBrief && !b.Begun() {
 		return Finding{}, false
 	}
 	w, arguments := e.WaitOf(b), fsm.GroupArguments(e.group.Name, b.Name)
 	f := Finding{
-		Reason: ReasonBarrierWaiting, SinceMS: b.OpenedMS, NeedsAction: openMS >= longPatienceMS,
+		Reason: ReasonBarrierWaiting, SinceMS: b.OpenedMS, NeedsAction: isObstructed || openMS >= longPatienceMS,
 		Summary: fmt.Sprintf("The shards of group %s wait at barrier %s.", e.group.Name, b.Name),
 		Cause:   advice.Sentence("it waits for " + w.For), Detail: fmt.Sprintf("barrier %s waits for %s", b.Name, w.For),
 		Command: "weir group get " + e.group.Name,
@@ -204,9 +206,9 @@ func (e *Evaluator) waitingBarrier(b fsm.Barrier) (Finding, bool) {
 		f.Shard, f.NextStep = w.Actor.Shard, "Read that worker's log. No deadline ends an action. "+force
 	case b.Begun():
 		f.NeedsAction = f.NeedsAction || e.meta.TimeMS-b.GrantedMS >= patienceMS
-		f.NextStep = "Start a worker that has the action. " + force
+		f.NextStep = "Start a worker that has the action, and that can take a shard. " + force
 	case len(w.Missing) == 0:
-		f.NextStep = "Move a shard to a worker that has the action, or finish deploying the release that has it."
+		f.NextStep = "Start a worker that has the action, and that can take a shard."
 	default:
 		f.Shard = w.Missing[0].Shard
 		f.NextStep = fmt.Sprintf("Find out what keeps that shard. The barrier is canceled after %s, or by: weir group barrier --cancel %s",
@@ -222,7 +224,7 @@ func (e *Evaluator) timedOutBarrier(b fsm.Barrier) []problem {
 	}
 	return []problem{{Finding{
 		Reason: ReasonBarrierTimedOut, SinceMS: b.EndedMS, Summary: fmt.Sprintf("Barrier %s of group %s was canceled.", b.Name, e.group.Name),
-		Cause: advice.Sentence(b.Notes), Detail: fmt.Sprintf("barrier %s was canceled: %s", b.Name, b.Notes),
+		Cause: advice.Sentence(b.CancelCause()), Detail: fmt.Sprintf("barrier %s was canceled: %s", b.Name, b.CancelCause()),
 		NextStep: "Check that every handler arrives at barriers, or allow a longer deadline. This report ends with the next barrier.",
 		Command:  "weir group barriers " + e.group.Name,
 	}, neverByAge}}

@@ -56,8 +56,8 @@ func (e *Evaluator) findings(c *census) (all []Finding) {
 // problems returns the most important first.
 func (e *Evaluator) problems(c *census) []problem {
 	crashesFirst, crashesLater := e.crashProblem(c)
-	return slices.Concat(e.ownerProblem(c), crashesFirst, e.shardProblems(c), e.serviceProblems(), crashesLater, e.barrierProblems(),
-		e.minorProblems())
+	return slices.Concat(e.ownerProblem(c), crashesFirst, e.shardProblems(c), e.serviceProblems(), crashesLater, e.barrierProblems(c),
+		e.obstacleProblems(c), e.minorProblems())
 }
 
 // ownerProblem reports the shards that wait for a worker.

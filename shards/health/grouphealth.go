@@ -55,7 +55,7 @@ type Health struct {
 	Shards, Running, Workers int
 	// A shard that is not working counts as the first of these that applies, unless it is in a brief handover.
 	Parked, Failing, Unowned, Stalled int
-	// ParkedOnRequest counts the parked shards that a user has parked. They cause no finding.
+	// ParkedOnRequest counts the parked shards that a user has parked. They cause no finding of their own; see obstacles.go.
 	ParkedOnRequest int
 	// Troubled counts the shards that have a problem of their own, of which up to Tolerated require no action. Worst has the newest.
 	Troubled, Tolerated int

@@ -14,6 +14,8 @@ const (
 	// same for the start after an error.
 	handoverMS = 3_000
 	restartMS  = 1_000
+	// waveMS is how long the scheduler may hold a new shard back, so that the watermark can advance.
+	waveMS = 5_000
 	// probationMS is how long a shard must run for a single failure to be no longer shown.
 	probationMS = 3_000
 	// A shard that has failed repeatedly has recovered once it has run for recoveryMS, and twice as long as its last attempt.
@@ -27,7 +29,8 @@ type census struct {
 	shards, working int
 	awaited         int // on workers that a new leader has not heard yet
 	perhapsWorking  int // those of them that had started
-	parkedOnRequest int // these are in no tally
+	parkedOnRequest int // these are in no tally but anyParked
+	anyParked       tally
 	// These shards are not working. The excess ones wait for a worker with room.
 	parked, failing, unowned, excess, stalled tally
 	quarantined                               int              // the isolated shards that are not working
@@ -121,6 +124,9 @@ func (e *Evaluator) count() (c census) {
 		}
 		crashes := e.crashes.Of(row, e.heard(row.Incarnation))
 		e.countStrikes(&c, t, row, &crashes)
+		if t.IsParked() {
+			c.anyParked.add(t, row, row.PhaseMS)
+		}
 		switch {
 		case t.IsParkedOnRequest():
 			c.parkedOnRequest++
@@ -269,10 +275,13 @@ func planned(r *fsm.PlacementRecord) bool {
 	return r.Reason == fsm.EndedByOperator || r.Reason == fsm.EndedByGoodbye
 }
 
-// inHandover reports whether a shard was stopped as planned a moment ago, or has had a rare error, and is about to run again.
+// inHandover reports whether a shard was stopped as planned a moment ago, has had a rare error or is new, and is about to run.
 func (e *Evaluator) inHandover(row fsm.Dispatcher) bool {
 	if row.Phase == fsm.Running || (row.Phase != fsm.Absent && !e.heard(row.Incarnation)) {
 		return false
+	}
+	if awaitsWave := e.group.Watermark.TS > 0 && e.View.IsNewcomer(&e.group, row); awaitsWave {
+		return e.meta.TimeMS-row.PhaseMS < waveMS+handoverMS
 	}
 	last := lastRun(e.View, row)
 	switch sinceMS := e.meta.TimeMS - last.EndedMS; {

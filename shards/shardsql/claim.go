@@ -77,18 +77,13 @@ func (c *claim) complete(ctx context.Context, l *link) error {
 // an action. The claim must be complete.
 func (c *claim) clearFor(ctx context.Context, l *link) error {
 	action := worker.ActionOf(ctx)
-	if action == nil || len(action.Arrivals) == 0 || c.cleared.Load() == action {
+	if action == nil || action.Owners.Newest == 0 || c.cleared.Load() == action {
 		return nil
-	}
-	arrived := make(map[string]uint64, len(action.Arrivals))
-	for i := range action.Arrivals {
-		a := &action.Arrivals[i]
-		arrived[a.Shard] = max(arrived[a.Shard], uint64(a.Epoch))
 	}
 	e := newEviction(c.shard)
 	defer c.shard.ClearStall(&e)
 	err := e.persist(ctx, l, c.owner.Load(), func(claimer sqlfence.Claimer) ([]sqlfence.Row, error) {
-		return claimer.RevokeFormerOwners(ctx, arrived)
+		return claimer.RevokeFormerOwners(ctx, func(token uint64) bool { return action.Owners.HasEnded(fsm.Epoch(token)) })
 	})
 	if err != nil {
 		return fmt.Errorf("revoke the former owners of the group's shards: %w", err)

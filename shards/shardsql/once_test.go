@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -61,6 +62,26 @@ func TestOnceExcludesAPausedOwnerOfAnotherShard(t *testing.T) {
 	})
 }
 
+// The lost holder has arrived, and its successor is held, so it never claims. The paused transaction has the record locked.
+func TestAnActionEndsTheTransactionOfItsLostHolder(t *testing.T) {
+	each(t, []target{postgres15, mariadb}, func(t *testing.T, r *rig) {
+		stale, successors := r.twoOwners(2)
+		_, resume := r.pauseIn(stale[0], func(fn func(*sql.Tx) error) error {
+			return shardsql.Once(r.attemptOf(stale[0], "b"), r.pool(1), stale[0], shards.Barrier{Name: "b"},
+				func(_ context.Context, tx *sql.Tx) error { return fn(tx) })
+		})
+		ctx := r.attemptOf(successors[1], "b")
+		tokens := []fsm.Epoch{fsm.Epoch(successors[0].Token()), fsm.Epoch(successors[1].Token())}
+		slices.Sort(tokens)
+		action := worker.ActionOf(ctx)
+		action.Arrivals = []fsm.Arrival{{Shard: "0", Epoch: fsm.Epoch(stale[0].Token())}, {Shard: "1", Epoch: fsm.Epoch(successors[1].Token())}}
+		action.Owners = fsm.Owners{Tokens: tokens, Newest: tokens[1]}
+		require.NoError(t, writeOnce(ctx, r.db, successors[1], "b"))
+		require.Error(t, resume())
+		require.Equal(t, 1, r.writes())
+	})
+}
+
 // The successor of shard 0 has arrived without using the database, and so has not claimed it.
 func TestAnActionExcludesTheFormerOwnersOfAllShards(t *testing.T) {
 	read := func(ctx context.Context, db *sql.DB, s *shards.Shard, _ string) error {
@@ -80,8 +101,10 @@ func TestAnActionExcludesTheFormerOwnersOfAllShards(t *testing.T) {
 				_, resume := r.pauseInTx(stale[0])
 				action := &worker.Action{Name: "b", Shard: (*worker.Shard)(successors[1])}
 				for _, i := range c.arriving {
-					action.Arrivals = append(action.Arrivals, fsm.Arrival{Shard: fmt.Sprint(i), Epoch: (*worker.Shard)(successors[i]).Epoch()})
+					action.Owners.Tokens = append(action.Owners.Tokens, fsm.Epoch(successors[i].Token()))
 				}
+				slices.Sort(action.Owners.Tokens)
+				action.Owners.Newest = slices.Max(action.Owners.Tokens)
 				require.NoError(t, c.act(worker.WithAction(t.Context(), action), r.db, successors[1], "b"))
 				before := r.writes()
 				require.Error(t, resume())

@@ -21,7 +21,8 @@ func GroupBarrier(view *fsm.View, group string, b fsm.Barrier, wallMS int64) *we
 	case b.Result == fsm.BarrierWritten:
 		out.State, out.OpenMs = weirv1.GroupBarrierState_GROUP_BARRIER_STATE_COMPLETED, b.EndedMS-b.OpenedMS
 	case b.Status == fsm.BarrierEnded:
-		out.State, out.OpenMs, out.CancelCause = weirv1.GroupBarrierState_GROUP_BARRIER_STATE_CANCELED, b.EndedMS-b.OpenedMS, ValidText(b.Notes)
+		out.State, out.OpenMs, out.CancelCause = weirv1.GroupBarrierState_GROUP_BARRIER_STATE_CANCELED, b.EndedMS-b.OpenedMS, ValidText(b.CancelCause())
+		out.CancelCode = b.Cancellation.Code.String()
 	case b.Begun():
 		out.State = weirv1.GroupBarrierState_GROUP_BARRIER_STATE_ACTING
 	default:

@@ -163,6 +163,7 @@ func groupChanges(d fsm.Diff, yield func(*change) bool) bool {
 		// A watched group has neither its watermark nor the number of its newest barrier.
 		progressed := delta.Before
 		progressed.Watermark, progressed.WatermarkAt, progressed.Chain = delta.After.Watermark, delta.After.WatermarkAt, delta.After.Chain
+		progressed.Reached, progressed.ResumedMS = delta.After.Reached, delta.After.ResumedMS
 		if reflect.DeepEqual(progressed, delta.After) {
 			continue
 		}

@@ -54,7 +54,7 @@ var catalog = []section{
 		{"GROUP_PROTECTED", "The group is protected from removal.", "If it is the right group, run `weir group update GROUP --no-protect`."},
 		{"BARRIER_OPEN", "The group has another barrier open.", "Wait for that one, or cancel it."},
 		{
-			"BARRIER_UNSUPPORTED", "The group has no shards or too many, or one of its workers knows no barriers.",
+			"BARRIER_UNSUPPORTED", "The group has no shards or too many, one of its workers knows no barriers, or none has its action.",
 			"See the [limits of barriers](shards/barriers.md#limits).",
 		},
 		{"BARRIER_BEGUN", "The barrier's action has begun, and may commit.", "Wait for it, or cancel it with `--force`."},
@@ -69,7 +69,8 @@ var catalog = []section{
 		{"BARRIER_ACTION_FAILED", "The barrier's action keeps failing, and all shards wait.", "Fix the cause, or cancel it with `--force`."},
 		{"BARRIER_ACTION_UNRECORDED", "A barrier's action began a transaction that could be repeated.", "Write with `shardsql.Once`."},
 		{"BARRIER_ONCE_MISUSED", "`Once` was called outside its barrier's action, or twice for one database.", "Put all writes into one call."},
-		{"BARRIER_BLOCKED", "A shard has found a barrier in its stream, and cannot open it.", "See what is in the way with `weir group get`."},
+		{"BARRIER_BLOCKED", "No barrier of the group can complete, or a shard cannot open one that it has found.", "See why with `weir group get`."},
+		{"WATERMARK_HELD", "A parked shard keeps its group's watermark from rising.", "Resume the shard, or drop it."},
 		{"NOT_CONFIRMED", "The command would stop live work, and its question was not answered with yes.", "Answer yes, or add `--yes`."},
 		{"GROUP_REMOVING", "The group is being removed.", "Wait until its last shard has stopped."},
 		{"SHARD_PARKED", "A worker has reported a fatal error for the shard, or a user has parked it.", "Fix the cause, then run `weir group resume GROUP SHARD`."},

@@ -107,7 +107,7 @@ func reasonCode(r fsm.Reason) codes.Code {
 		fsm.NotUndecided, fsm.ExitTooRecent, fsm.GenerationNotNew, fsm.OldNodesMayWrite, fsm.RewindAcrossDDL, fsm.ServerRemoved,
 		fsm.RevocationUnsafe, fsm.DispatcherPinned, fsm.LabelsMissing, fsm.GroupPaused, fsm.GroupRemoving, fsm.ShardParked,
 		fsm.ShardDispatcher, fsm.NodeNotEligible, fsm.ResizeUnsupported, fsm.ResizeTooLarge, fsm.GroupResized, fsm.GroupResizing,
-		fsm.GroupProtected, fsm.BarrierOpen, fsm.BarrierUnsupported, fsm.BarrierBegun, fsm.BarrierCompleted:
+		fsm.GroupProtected, fsm.BarrierOpen, fsm.BarrierUnsupported, fsm.BarrierBegun, fsm.BarrierCompleted, fsm.ShardFailing, fsm.ShardUnowned:
 		return codes.FailedPrecondition
 	default:
 		return codes.Internal

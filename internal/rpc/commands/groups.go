@@ -5,6 +5,7 @@ import (
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/rpc/apierror"
 )
 
 // groupCommandOf is [Of] for the requests about groups. It passes any other request on to nodeCommandOf.
@@ -60,9 +61,13 @@ func createGroup(req *weirv1.CreateGroupRequest) (fsm.Command, error) {
 // updateGroup keeps the settings that a request leaves alone, because the command replaces them all. A client of an earlier release
 // does not know the later settings, and must not remove them.
 func updateGroup(view *fsm.View, req *weirv1.UpdateGroupRequest) (_ fsm.Command, err error) {
+	if v := view.RequireLevel(fsm.Level9); req.GetClearAction() && !v.OK() { // an older server could not decode the command
+		return nil, apierror.RejectedAt(v.Reason, v.Facts, view.Meta().Index)
+	}
 	group, _ := view.Group(req.GetName())
 	update := &fsm.UpdateGroup{
 		Name: req.GetName(), Placement: group.Placement, MaxPerWorker: group.MaxPerWorker, Protected: group.Protected, Tolerance: group.Tolerance,
+		ClearAction: req.GetClearAction(),
 	}
 	named := req.GetUpdateFields()
 	rules := slices.DeleteFunc(slices.Clone(named), func(field string) bool {
@@ -77,7 +82,7 @@ func updateGroup(view *fsm.View, req *weirv1.UpdateGroupRequest) (_ fsm.Command,
 	if slices.Contains(named, "max_shards_per_worker") || (len(named) == 0 && req.GetMaxShardsPerWorker() != 0) {
 		update.MaxPerWorker = req.GetMaxShardsPerWorker()
 	}
-	if len(rules) > 0 || len(named) == 0 {
+	if replacesAll := len(named) == 0 && !update.ClearAction; len(rules) > 0 || replacesAll {
 		update.Placement, err = mergedRules(group.Placement, "placement", req.GetPlacement(), rules)
 	}
 	return update, err

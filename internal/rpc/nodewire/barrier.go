@@ -2,6 +2,7 @@ package nodewire
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/session"
@@ -119,6 +120,8 @@ func fromBarrierOrder(o fsm.BarrierOrder) *weirv1.BarrierOrder {
 		Key: fromKey(o.Key), Action: weirv1.BarrierAction(o.Action), Permission: o.Permission, Pairs: mapSlice(o.Pairs, fromPair),
 		All: o.All, SetHash: o.SetHash, Tables: mapSlice(o.Tables, fromTableRef), Spared: mapSlice(o.Spared, fromTableRef),
 		Traced: o.Traced, Moves: mapSlice(o.Moves, fromMove), Name: o.Name, Arrivals: mapSlice(o.Arrivals, FromArrival),
+		Token: uint64(o.Token), Watermark: int64(o.Watermark), NewestToken: uint64(o.Owners.Newest),
+		OwnerTokens: mapSlice(o.Owners.Tokens, func(token fsm.Epoch) uint64 { return uint64(token) }),
 	}
 }
 
@@ -134,7 +137,19 @@ func toBarrierOrder(o *weirv1.BarrierOrder) (fsm.BarrierOrder, error) {
 		Key: key, Action: fsm.BarrierAction(o.GetAction()), Permission: o.GetPermission(), Pairs: mapSlice(o.GetPairs(), toPair),
 		All: o.GetAll(), SetHash: o.GetSetHash(), Tables: mapSlice(o.GetTables(), toTableRef), Spared: mapSlice(o.GetSpared(), toTableRef),
 		Traced: o.GetTraced(), Moves: mapSlice(o.GetMoves(), toMove), Name: o.GetName(), Arrivals: mapSlice(o.GetArrivals(), toArrival),
+		Token: fsm.Epoch(o.GetToken()), Watermark: uint64(o.GetWatermark()), Owners: toOwners(o),
 	}, nil
+}
+
+// toOwners takes the arrivals for the owners if a server of release 0.7.0 has sent the order. The action would otherwise shut nobody out.
+func toOwners(o *weirv1.BarrierOrder) fsm.Owners {
+	if o.GetNewestToken() != 0 || len(o.GetArrivals()) == 0 {
+		tokens := mapSlice(o.GetOwnerTokens(), func(token uint64) fsm.Epoch { return fsm.Epoch(token) })
+		return fsm.Owners{Tokens: tokens, Newest: fsm.Epoch(o.GetNewestToken())}
+	}
+	tokens := mapSlice(o.GetArrivals(), func(a *weirv1.Arrival) fsm.Epoch { return fsm.Epoch(a.GetToken()) })
+	slices.Sort(tokens)
+	return fsm.Owners{Tokens: tokens, Newest: slices.Max(tokens)}
 }
 
 // FromArrival encodes a shard's value.

@@ -252,3 +252,18 @@ func TestRegistrationAndGoodbyeSurviveTheWire(t *testing.T) {
 			Header: &weirv1.ResponseHeader{Index: 3, Term: 4}, Cluster: "c", Incarnation: 1, LeaseMs: 2, TickMs: 5, HeartbeatMs: 6,
 		}))
 }
+
+func TestTheOrderOfAnActionKeepsItsTokens(t *testing.T) {
+	order := fsm.BarrierOrder{
+		Key: someKey(fsm.StageDDL), Action: fsm.ActionWrite, Name: "b", Arrivals: []fsm.Arrival{{Shard: "0", Epoch: 3}},
+		Token: 9, Watermark: 40, Owners: fsm.Owners{Tokens: []fsm.Epoch{5, 7}, Newest: 9},
+	}
+	decoded, err := toBarrierOrder(fromBarrierOrder(order))
+	require.NoError(t, err)
+	require.Equal(t, order, decoded)
+}
+
+func TestTheArrivalsStandInForTheOwnersOfAnOlderServer(t *testing.T) {
+	owners := toOwners(&weirv1.BarrierOrder{Arrivals: []*weirv1.Arrival{{Token: 7}, {Token: 4}}})
+	require.Equal(t, fsm.Owners{Tokens: []fsm.Epoch{4, 7}, Newest: 7}, owners)
+}

@@ -48,6 +48,27 @@ def test_the_action_and_the_client_get_all_values(weir_cluster, client, handler)
         assert seen.pop() == barrier == client.wait_barrier(name) and not seen
 
 
+def test_the_action_gets_a_token_a_sequence_and_the_watermark(weir_cluster, client):
+    seen = []
+
+    def handler(shard):
+        shard.advance(7)
+        in_thread(shard)
+
+    def act(shard, barrier):
+        seen.append(barrier)
+        assert barrier._record.has_ended(barrier.token) and not barrier._record.has_ended(shard.token)
+        if len(seen) == 1:
+            raise ConnectionError("the store is down")
+
+    start(weir_cluster, handler, on_barrier=act)
+    client.wait_watermark(7, timeout=30)
+    for name in ("first", "second"):
+        client.request_barrier(name, timeout=30)
+    assert [(b.sequence, b.watermark) for b in seen] == [(1, 7), (1, 7), (2, 7)]
+    assert 0 < seen[0].token == seen[1].token < seen[2].token
+
+
 def test_a_barrier_in_the_stream_completes_once(weir_cluster):
     passed = []
 

@@ -44,13 +44,16 @@ def test_once_commits_once_for_each_name(store):
 
 @pytest.mark.parametrize("read_only", [False, True])
 def test_an_action_excludes_the_former_owners_of_all_shards(store, read_only):
-    """Shard 0 has arrived without a claim, shard 1 was dropped, and shard 4 is newer than the action."""
-    former = [store.shard(1, "0", 0), store.shard(2, "1", 0)]
-    current = [store.shard(3, "2", 0), store.shard(5, "3", 0), store.shard(6, "4", 0)]
+    """Shard 0 has arrived without a claim, shard 1 was dropped, and shard 4 is newer than the action.
+
+    The dropped shard is the one that has started last.
+    """
+    former = [store.shard(1, "0", 0), store.shard(6, "1", 0)]
+    current = [store.shard(3, "2", 0), store.shard(5, "3", 0), store.shard(7, "4", 0)]
     for value, shard in enumerate(former + current):
         store.write(shard, value)
     barrier = attempt(current[1], "b")
-    barrier._record.tokens = {"0": 4, "2": 3, "3": 5}
+    barrier._record.owners, barrier._record.newest_token = frozenset({3, 4, 5}), 6
     if read_only:
         store.db.run(current[1], lambda tx: None, read_only=True)
     else:

@@ -1,12 +1,10 @@
 package sqlfence
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,18 +17,15 @@ import (
 var ErrOnceMisused = errors.New("BARRIER_ONCE_MISUSED")
 
 // RevokeFormerOwners is [Claimer.Claim] for the action of a barrier, which relies on no shard writing. A successor can arrive before it has
-// used this database, and its paused predecessor could then still commit here. arrived has the token of each shard that has arrived.
-func (c Claimer) RevokeFormerOwners(ctx context.Context, arrived map[string]uint64) (locked []Row, err error) {
+// used this database, and its paused predecessor could then still commit here. A lost holder of the action could also keep
+// the record locked.
+func (c Claimer) RevokeFormerOwners(ctx context.Context, hasEnded func(token uint64) bool) (locked []Row, err error) {
 	s, prefix := c.store, c.store.ownerRow("")
 	rows, err := s.read(ctx, s.hasPrefix(prefix)+s.expand(" AND cluster = ${cluster} AND claim = 0", nil))
 	if err != nil {
 		return nil, err
 	}
-	newest := slices.Max(slices.Collect(maps.Values(arrived)))
-	rows = slices.DeleteFunc(rows, func(r Row) bool {
-		// A shard without an arrival was dropped or replaced before the action, unless it is newer than all arrivals.
-		return r.Token == s.Token || r.Token >= cmp.Or(arrived[strings.TrimPrefix(r.Name, prefix)], newest)
-	})
+	rows = slices.DeleteFunc(rows, func(r Row) bool { return r.Token == s.Token || !hasEnded(r.Token) })
 	for part := range slices.Chunk(rows, batch) {
 		var names, tokens []string
 		for _, r := range part {

@@ -48,6 +48,10 @@ var errWriteInAction = advice.Errorf("BARRIER_ACTION_UNRECORDED: the action of a
 type Action struct {
 	Name     string
 	Arrivals []fsm.Arrival
+	// Token, Sequence and Watermark are those of shards.Barrier.
+	Token, Sequence, Watermark uint64
+	// Owners tells which tokens the action must shut out of its databases.
+	Owners fsm.Owners
 	// Shard runs the action.
 	Shard *Shard
 	// Attempt tells this attempt from all others, also those of other workers.
@@ -324,6 +328,7 @@ func (s *Shard) act(m *meeting, order *fsm.BarrierOrder) {
 	since := s.worker.Node.Elapsed()
 	for delay := 100 * time.Millisecond; s.Check() == nil; delay = min(2*delay, maxActionDelay) {
 		action := &Action{Name: m.Name, Arrivals: order.Arrivals, Shard: s, Instance: instanceOf(order)}
+		action.Token, action.Sequence, action.Watermark, action.Owners = uint64(order.Token), order.Key.At.TS, order.Watermark, order.Owners
 		action.Attempt = rand.Int64() //nolint:gosec // it is no secret
 		err := s.callAction(action)
 		if err == nil {

@@ -276,6 +276,18 @@ var concernIncidents = map[string]func(*stage){
 		s.work("w1", withoutShard2)
 		s.must("group barrier orders checkpoint-17 --no-wait --deadline 5s")
 	},
+	"BARRIER_BLOCKED": func(s *stage) {
+		s.work("w1", arriving(""), withAction(func(context.Context) error { return nil }))
+		s.must("group park orders 2")
+	},
+	"WATERMARK_HELD": func(s *stage) {
+		s.work("w1", func(ctx context.Context, shard *shards.Shard) error {
+			shard.Advance(1000)
+			return idle(ctx, shard)
+		})
+		s.must("group watermark orders --wait 1000")
+		s.must("group park orders 2")
+	},
 	"BARRIER_ACTION_FAILED": func(s *stage) {
 		s.work("w1", arriving(""), withAction(func(context.Context) error { return errRefused }))
 		s.must("group barrier orders checkpoint-17 --no-wait")
@@ -335,10 +347,6 @@ var problemIncidents = map[string]func(*stage){
 			func(c *shards.Config) { c.Abort = func(error) {} })
 		s.work("w2", idle)
 		s.run("group drain orders w1")
-	},
-	"BARRIER_BLOCKED": func(s *stage) {
-		s.must("group park orders 1")
-		s.work("w1", inShard2(func(ctx context.Context, shard *shards.Shard) error { return shard.Arrive(ctx, "day-4", "") }))
 	},
 	"PARKED_ON_REQUEST": func(s *stage) { s.must("group park orders 2") },
 	"SHARD_LAGGING":     concernIncidents["SHARD_STALLED"],

@@ -25,6 +25,7 @@ type GroupBarrier struct {
 	Begun              bool           `json:"begun"`
 	Canceling          bool           `json:"canceling,omitempty"`
 	CancelCause        string         `json:"cancel_cause,omitempty"`
+	CancelCode         string         `json:"cancel_code,omitempty"`
 	RequestedBy        string         `json:"requested_by,omitempty"`
 	FoundInStream      bool           `json:"found_in_stream,omitempty"`
 	Opened             string         `json:"opened,omitempty"`
@@ -66,7 +67,7 @@ func GroupBarrierRow(b *weirv1.GroupBarrier) *GroupBarrier {
 	row := &GroupBarrier{
 		Group: b.GetGroup(), Name: b.GetName(), Number: b.GetNumber(), State: Word(b.GetState().String(), "GROUP_BARRIER_STATE_"),
 		ArrivalsStatus: Word(b.GetArrivalsStatus().String(), "ARRIVALS_STATUS_"), Shards: b.GetShards(), Arrived: b.GetArrived(),
-		WaitsFor: b.GetWaitsFor(), Begun: b.GetBegun(), Canceling: b.GetCanceling(), CancelCause: b.GetCancelCause(),
+		WaitsFor: b.GetWaitsFor(), Begun: b.GetBegun(), Canceling: b.GetCanceling(), CancelCause: b.GetCancelCause(), CancelCode: b.GetCancelCode(),
 		RequestedBy: b.GetRequestedBy(), FoundInStream: b.GetFoundInStream(), Opened: EventTime(b.GetOpenedUnixMs()),
 		OpenMS: int64(b.GetOpenMs()), TimeoutMS: b.GetTimeoutMs(), EndedBeforeRequest: b.GetEndedBeforeRequest(),
 	}

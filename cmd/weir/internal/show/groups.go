@@ -20,6 +20,7 @@ type Group struct {
 	SpreadBy           string            `json:"spread_by,omitempty"`
 	MaxShardsPerWorker uint32            `json:"max_shards_per_worker,omitempty"`
 	Protected          bool              `json:"protected,omitempty"`
+	HasAction          bool              `json:"has_action,omitempty"`
 	CreatedAt          uint64            `json:"created_at"`
 	Shards             uint32            `json:"shards"`
 	Running            uint32            `json:"running"`
@@ -133,7 +134,7 @@ func GroupRow(g *weirv1.Group) Group {
 		Require: g.GetPlacement().GetRequire(), SpreadBy: g.GetPlacement().GetSpreadBy(), CreatedAt: g.GetCreatedAt(),
 		Shards: g.GetShards(), Running: g.GetRunning(), Parked: g.GetParked(), Workers: g.GetWorkers(), Health: g.GetHealth(),
 		MaxShardsPerWorker: g.GetMaxShardsPerWorker(), Concerns: []Concern{}, Resized: g.GetResized(), ResizeLeft: g.GetResizeLeft(),
-		Protected: g.GetProtected(), WatchedBy: g.GetWatchedBy(), Unwatched: g.GetUnwatched(),
+		Protected: g.GetProtected(), HasAction: g.GetHasAction(), WatchedBy: g.GetWatchedBy(), Unwatched: g.GetUnwatched(),
 		Barrier: GroupBarrierRow(g.GetBarrier()), Watermark: g.GetWatermark(), WatermarkHolder: WatermarkHolderRow(g.GetWatermarkHolder()),
 	}
 	if g != nil {

@@ -1,7 +1,6 @@
 """Runs `Config.on_barrier` for a shard that has the leader's permission."""
 
 from collections.abc import Callable
-from operator import attrgetter
 from typing import Any
 
 from weir._arrival import Arrival, Barrier, Record, at_barrier
@@ -69,11 +68,15 @@ class Action:
             self._since, self._retry_at, self._delay = now(), 0.0, MIN_DELAY
 
     def _start(self, function: Callable[[Shard, Barrier], Any], name: str) -> None:
-        arrivals = self._order.arrivals
+        order = self._order
+        arrived = [a.token for a in order.arrivals]
         # The barrier's number begins again in a new or restored group. Tokens never do.
-        self._record = Record((max((a.token for a in arrivals), default=0) + self._order.key.at.ts * 1_000_003) % 2**63)
-        self._record.tokens = {a.shard: a.token for a in sorted(arrivals, key=attrgetter("token"))}
-        barrier = Barrier(name, tuple(Arrival(a.shard, a.count, a.value) for a in arrivals), self._record)
+        self._record = Record((max(arrived, default=0) + order.key.at.ts * 1_000_003) % 2**63)
+        # A server of release 0.7.0 names no owners. The action would shut nobody out, so the arrivals stand in.
+        self._record.owners = frozenset(order.owner_tokens or arrived)
+        self._record.newest_token = order.newest_token or max(arrived, default=0)
+        barrier = Barrier(name, tuple(Arrival(a.shard, a.count, a.value) for a in order.arrivals),
+                          token=order.token, sequence=order.key.at.ts, watermark=order.watermark, _record=self._record)
 
         def in_thread(shard: Shard) -> object:
             at_barrier.set(True)

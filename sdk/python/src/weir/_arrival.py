@@ -55,6 +55,20 @@ class Barrier:
     name: str
     arrivals: tuple[Arrival, ...]
     """One for each shard. They are the same in every attempt of the action, even if shards have moved or split."""
+    token: int = field(default=0, kw_only=True, compare=False)
+    """Fences the action in any store: write only if the store has no higher token.
+
+    Each shard that takes the action over gets a higher one, as does each later barrier, also after a restore of the
+    cluster. When the same shard calls the action again after an error, the token is unchanged, so the store must accept
+    an equal one. It does not fit a float, and is 0 outside an action and below feature level 9.
+    """
+    sequence: int = field(default=0, kw_only=True)
+    """The barrier's number in its group, which is the same in every attempt. Canceled barriers leave gaps.
+
+    It goes back when the cluster is restored or the group is created again, so only the token can fence.
+    """
+    watermark: int = field(default=0, kw_only=True, compare=False)
+    """The group's watermark when the action first began. It is 0 outside an action and below feature level 9."""
     _attempt: int = field(default_factory=lambda: secrets.randbits(63), init=False, repr=False, compare=False)
     _record: "Record" = field(default_factory=lambda: Record(0), repr=False, compare=False)
 
@@ -67,8 +81,13 @@ class Record:
     """Tells the barrier from others of its name."""
     has_namesake: bool = False
     """The action was skipped, because one of those others has committed it."""
-    tokens: dict[str, int] = field(default_factory=dict)
-    """The token with which each shard has arrived."""
+    owners: frozenset[int] = frozenset()
+    """The tokens of the group's placements, at a time when the cluster had issued none after `newest_token`."""
+    newest_token: int = 0
+
+    def has_ended(self, token: int) -> bool:
+        """Reports whether a token of one of the group's shards belongs to a former owner."""
+        return token <= self.newest_token and token not in self.owners
 
 
 def check_name(name: str) -> None:

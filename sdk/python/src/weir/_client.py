@@ -43,7 +43,7 @@ def _result(barrier: pb.GroupBarrier) -> Barrier:
     """Returns only a completed barrier that has all its values."""
     if barrier.state != pb.GROUP_BARRIER_STATE_COMPLETED:
         begun = "; check whether its action, which had begun, has committed" if barrier.begun else ""
-        raise BarrierCanceled.of(barrier.name, barrier.cancel_cause + begun)
+        raise BarrierCanceled.of(barrier.name, barrier.cancel_cause + begun, barrier.cancel_code)
     if barrier.arrivals_status != pb.ARRIVALS_STATUS_COMPLETE:
         remedy = ("its name was used earlier, and only a group's last few barriers keep theirs; "
                   "for current values, request one with another name")
@@ -51,7 +51,8 @@ def _result(barrier: pb.GroupBarrier) -> Barrier:
             remedy = "only the group's operators and workers are shown them; use an operator's certificate"
         raise WeirError("BARRIER_VALUES_UNAVAILABLE",
                         f"the barrier {barrier.name!r} has completed, but its values are not available: {remedy}")
-    return Barrier(barrier.name, tuple(Arrival(a.shard, a.count, a.value) for a in barrier.arrivals))
+    arrivals = tuple(Arrival(a.shard, a.count, a.value) for a in barrier.arrivals)
+    return Barrier(barrier.name, arrivals, sequence=barrier.number)
 
 
 class _Requests:

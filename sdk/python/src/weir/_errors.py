@@ -23,9 +23,14 @@ class CountMismatch(WeirError):
 class BarrierCanceled(WeirError):
     """A barrier has ended without completing. A shard that has found it in its stream must not continue past it."""
 
+    cancel_code: str = ""
+    """The cause, such as "deadline" or "shard_failing". Only a client is told it."""
+
     @classmethod
-    def of(cls, name: str, cause: str = "weir group barriers says why") -> "BarrierCanceled":
-        return cls("BARRIER_CANCELED", f"the barrier {name!r} was canceled; {cause}")
+    def of(cls, name: str, cause: str = "weir group barriers says why", code: str = "") -> "BarrierCanceled":
+        error = cls("BARRIER_CANCELED", f"the barrier {name!r} was canceled; {cause}")
+        error.cancel_code = code
+        return error
 
 
 class NotOwner(Exception):

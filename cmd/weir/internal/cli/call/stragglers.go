@@ -40,6 +40,22 @@ func (x *Call) knownStragglers(ctx context.Context, group string) (warnings []*w
 	return warnings
 }
 
+// ParkingWarnings says what parked shards keep their group from doing.
+func (x *Call) ParkingWarnings(group string) (warnings []*weirv1.Problem) {
+	ctx, cancel := context.WithTimeout(x.Context, x.Flags.Timeout)
+	defer cancel()
+	found, _ := x.API.Group(ctx, group, nil) // the shards are parked in any case
+	for _, c := range found.GetConcerns() {
+		if reason := c.GetReason(); reason == grouphealth.ReasonBarrierBlocked || reason == grouphealth.ReasonWatermarkHeld {
+			warnings = append(warnings, &weirv1.Problem{
+				Reason: reason, Severity: weirv1.ProblemSeverity_PROBLEM_SEVERITY_WARNING, Detail: c.GetDetail(),
+				Remedy: "resume the parked shards as soon as they can run",
+			})
+		}
+	}
+	return warnings
+}
+
 // FailsafeWorker warns if a command that fences or forgets a worker may not stop its work. Call it while the worker's row exists.
 func (x *Call) FailsafeWorker(ctx context.Context, name string) []*weirv1.Problem {
 	if !strings.Contains(name, "/") {

@@ -35,7 +35,7 @@ type Commands struct {
 	Add     groupAdd     `cmd:"" help:"Add named shards. Shards that exist are left as they are."`
 	Drop    groupDrop    `cmd:"" help:"Stop and remove named shards."`
 	Update  groupUpdate  `cmd:"" help:"Change a group's placement rules, its limits, or its protection."`
-	Park    groupPark    `cmd:"" help:"Stop some shards until they are resumed by name. They raise no concern."`
+	Park    groupPark    `cmd:"" help:"Stop some shards until they are resumed by name. They block barriers and the watermark."`
 	Pause   groupPause   `cmd:"" help:"Stop every shard of a group."`
 	Resume  groupResume  `cmd:"" help:"End a group's pause, or resume shards that are parked or isolated."`
 	Remove  groupRemove  `cmd:"" help:"Remove a group and its shards."`
@@ -127,13 +127,17 @@ type groupUpdate struct {
 
 	cluster.PlacementFlags
 	SettingFlags
+
+	ClearAction bool `help:"Let barriers complete without an action, after a release that has removed it from all workers."`
 }
 
 // Run changes a group's settings.
 func (c *groupUpdate) Run(x *call.Call) error {
 	req := c.settings()
-	if !c.Given() && len(req.GetUpdateFields()) == 0 {
-		return call.Usage("nothing to update").Next("use --require, --spread-by, --max-shards-per-worker, --max-failing-shards, --protect or --no-protect")
+	req.ClearAction = c.ClearAction
+	if changesNoSetting := !c.Given() && len(req.GetUpdateFields()) == 0; changesNoSetting && !c.ClearAction {
+		return call.Usage("nothing to update").
+			Next("use --require, --spread-by, --max-shards-per-worker, --max-failing-shards, --protect, --no-protect or --clear-action")
 	}
 	rules, fields, err := c.Rules()
 	if err != nil {
@@ -150,7 +154,7 @@ func (c *groupUpdate) Run(x *call.Call) error {
 		if err != nil {
 			return err
 		}
-		if !c.Given() && c.MaxShardsPerWorker == nil && c.MaxFailingShards != nil {
+		if !c.Given() && c.MaxShardsPerWorker == nil && (c.MaxFailingShards != nil || c.ClearAction) {
 			return x.PrintDone(r.GetHeader(), call.Done{Group: c.Group}, "the settings of group %s are updated", c.Group)
 		}
 		if !c.Given() && c.MaxShardsPerWorker == nil {

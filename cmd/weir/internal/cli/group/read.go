@@ -119,6 +119,7 @@ func printGroup(x *call.Call, row *show.Group) error {
 		{"failing", row.DescribeFailing()},
 		{"resize", row.Resize()},
 		{"barrier", row.Barrier.Describe()},
+		{"action", call.DescribeIf(row.HasAction, "required at each barrier")},
 		{"watermark", row.DescribeWatermark()},
 		{"workers", call.Number(uint64(row.Workers))},
 		{"requires", show.Labels(row.Require)},

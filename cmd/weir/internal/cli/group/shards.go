@@ -95,6 +95,9 @@ func (c *shardChange) run(x *call.Call, verb string, request func(names []string
 		if len(whole.GetAdd()) == 0 {
 			done.Warnings = x.Warn(x.Stragglers(c.Group))
 		}
+		if len(whole.GetPark()) > 0 {
+			done.Warnings = append(done.Warnings, x.Warn(x.ParkingWarnings(c.Group))...)
+		}
 		return x.PrintDone(last, done, "%s %s group %s%s", call.Count(int(changed), "shard"), verb, c.Group, existing)
 	})
 }

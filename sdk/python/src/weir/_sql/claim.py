@@ -1,6 +1,7 @@
 """Takes a shard's rows from its earlier owners: "Claim" in docs/reference/sql-fence.md."""
 
 import math
+from collections.abc import Callable
 from contextlib import suppress
 
 from weir._errors import NotOwner, WeirError, describe
@@ -48,16 +49,15 @@ class Claimer:
                 break
         return locked
 
-    def revoke_former_owners(self, arrived: dict[str, int]) -> list[Row]:
+    def revoke_former_owners(self, has_ended: Callable[[int], bool]) -> list[Row]:
         """Is `claim` for the action of a barrier, which relies on no shard writing.
 
         A successor can arrive before it has used this database, and its paused predecessor could then still commit
-        here. `arrived` has the token of each shard that has arrived.
+        here. A lost holder of the action could also keep the record locked.
         """
-        link, prefix, newest = self._link, f"{self._shard.group}/", max(arrived.values(), default=0)
+        link, prefix = self._link, f"{self._shard.group}/"
         rows = self._read(self._has_prefix(prefix) + link.expand(" AND cluster = ${cluster} AND claim = 0"))
-        # A shard without an arrival was dropped or replaced before the action, unless it is newer than all arrivals.
-        former = [row for row in rows if self._token != row.token < arrived.get(row.name.removeprefix(prefix), newest)]
+        former = [row for row in rows if row.token != self._token and has_ended(row.token)]
         for start in range(0, len(former), BATCH):
             part = former[start:start + BATCH]
             condition = link.expand(sql.FORMER_CONDITION, tokens=", ".join(str(row.token) for row in part))

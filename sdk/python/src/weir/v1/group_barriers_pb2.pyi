@@ -94,7 +94,7 @@ class GetWatermarkResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., watermark: _Optional[int] = ..., holder: _Optional[_Union[WatermarkHolder, _Mapping]] = ...) -> None: ...
 
 class GroupBarrier(_message.Message):
-    __slots__ = ["actor", "arrivals", "arrivals_status", "arrived", "begun", "cancel_cause", "canceling", "ended_at", "ended_before_request", "found_in_stream", "group", "missing", "name", "number", "open_ms", "opened_at", "opened_unix_ms", "requested_by", "shards", "state", "timeout_ms", "waits_for"]
+    __slots__ = ["actor", "arrivals", "arrivals_status", "arrived", "begun", "cancel_cause", "cancel_code", "canceling", "ended_at", "ended_before_request", "found_in_stream", "group", "missing", "name", "number", "open_ms", "opened_at", "opened_unix_ms", "requested_by", "shards", "state", "timeout_ms", "waits_for"]
     ACTOR_FIELD_NUMBER: _ClassVar[int]
     ARRIVALS_FIELD_NUMBER: _ClassVar[int]
     ARRIVALS_STATUS_FIELD_NUMBER: _ClassVar[int]
@@ -102,6 +102,7 @@ class GroupBarrier(_message.Message):
     BEGUN_FIELD_NUMBER: _ClassVar[int]
     CANCELING_FIELD_NUMBER: _ClassVar[int]
     CANCEL_CAUSE_FIELD_NUMBER: _ClassVar[int]
+    CANCEL_CODE_FIELD_NUMBER: _ClassVar[int]
     ENDED_AT_FIELD_NUMBER: _ClassVar[int]
     ENDED_BEFORE_REQUEST_FIELD_NUMBER: _ClassVar[int]
     FOUND_IN_STREAM_FIELD_NUMBER: _ClassVar[int]
@@ -123,6 +124,7 @@ class GroupBarrier(_message.Message):
     arrived: int
     begun: bool
     cancel_cause: str
+    cancel_code: str
     canceling: bool
     ended_at: int
     ended_before_request: bool
@@ -139,7 +141,7 @@ class GroupBarrier(_message.Message):
     state: GroupBarrierState
     timeout_ms: int
     waits_for: str
-    def __init__(self, group: _Optional[str] = ..., name: _Optional[str] = ..., number: _Optional[int] = ..., state: _Optional[_Union[GroupBarrierState, str]] = ..., arrivals: _Optional[_Iterable[_Union[_barriers_pb2.Arrival, _Mapping]]] = ..., arrivals_status: _Optional[_Union[ArrivalsStatus, str]] = ..., shards: _Optional[int] = ..., arrived: _Optional[int] = ..., missing: _Optional[_Iterable[_Union[MissingShard, _Mapping]]] = ..., waits_for: _Optional[str] = ..., actor: _Optional[_Union[BarrierActor, _Mapping]] = ..., begun: bool = ..., canceling: bool = ..., cancel_cause: _Optional[str] = ..., requested_by: _Optional[str] = ..., found_in_stream: bool = ..., opened_at: _Optional[int] = ..., ended_at: _Optional[int] = ..., opened_unix_ms: _Optional[int] = ..., open_ms: _Optional[int] = ..., timeout_ms: _Optional[int] = ..., ended_before_request: bool = ...) -> None: ...
+    def __init__(self, group: _Optional[str] = ..., name: _Optional[str] = ..., number: _Optional[int] = ..., state: _Optional[_Union[GroupBarrierState, str]] = ..., arrivals: _Optional[_Iterable[_Union[_barriers_pb2.Arrival, _Mapping]]] = ..., arrivals_status: _Optional[_Union[ArrivalsStatus, str]] = ..., shards: _Optional[int] = ..., arrived: _Optional[int] = ..., missing: _Optional[_Iterable[_Union[MissingShard, _Mapping]]] = ..., waits_for: _Optional[str] = ..., actor: _Optional[_Union[BarrierActor, _Mapping]] = ..., begun: bool = ..., canceling: bool = ..., cancel_cause: _Optional[str] = ..., requested_by: _Optional[str] = ..., found_in_stream: bool = ..., opened_at: _Optional[int] = ..., ended_at: _Optional[int] = ..., opened_unix_ms: _Optional[int] = ..., open_ms: _Optional[int] = ..., timeout_ms: _Optional[int] = ..., ended_before_request: bool = ..., cancel_code: _Optional[str] = ...) -> None: ...
 
 class ListGroupBarriersRequest(_message.Message):
     __slots__ = ["group", "read"]

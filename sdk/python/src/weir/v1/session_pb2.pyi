@@ -107,32 +107,40 @@ class BarrierKey(_message.Message):
     def __init__(self, changefeed_id: _Optional[int] = ..., run: _Optional[int] = ..., at: _Optional[_Union[_common_pb2.Position, _Mapping]] = ...) -> None: ...
 
 class BarrierOrder(_message.Message):
-    __slots__ = ["action", "all", "arrivals", "key", "moves", "name", "pairs", "permission", "set_hash", "spared", "tables", "traced"]
+    __slots__ = ["action", "all", "arrivals", "key", "moves", "name", "newest_token", "owner_tokens", "pairs", "permission", "set_hash", "spared", "tables", "token", "traced", "watermark"]
     ACTION_FIELD_NUMBER: _ClassVar[int]
     ALL_FIELD_NUMBER: _ClassVar[int]
     ARRIVALS_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     MOVES_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
+    NEWEST_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    OWNER_TOKENS_FIELD_NUMBER: _ClassVar[int]
     PAIRS_FIELD_NUMBER: _ClassVar[int]
     PERMISSION_FIELD_NUMBER: _ClassVar[int]
     SET_HASH_FIELD_NUMBER: _ClassVar[int]
     SPARED_FIELD_NUMBER: _ClassVar[int]
     TABLES_FIELD_NUMBER: _ClassVar[int]
+    TOKEN_FIELD_NUMBER: _ClassVar[int]
     TRACED_FIELD_NUMBER: _ClassVar[int]
+    WATERMARK_FIELD_NUMBER: _ClassVar[int]
     action: BarrierAction
     all: bool
     arrivals: _containers.RepeatedCompositeFieldContainer[_barriers_pb2.Arrival]
     key: BarrierKey
     moves: _containers.RepeatedCompositeFieldContainer[TableMove]
     name: str
+    newest_token: int
+    owner_tokens: _containers.RepeatedScalarFieldContainer[int]
     pairs: _containers.RepeatedCompositeFieldContainer[Pair]
     permission: int
     set_hash: int
     spared: _containers.RepeatedCompositeFieldContainer[_tables_pb2.TableRef]
     tables: _containers.RepeatedCompositeFieldContainer[_tables_pb2.TableRef]
+    token: int
     traced: bool
-    def __init__(self, key: _Optional[_Union[BarrierKey, _Mapping]] = ..., action: _Optional[_Union[BarrierAction, str]] = ..., permission: _Optional[int] = ..., pairs: _Optional[_Iterable[_Union[Pair, _Mapping]]] = ..., all: bool = ..., set_hash: _Optional[int] = ..., tables: _Optional[_Iterable[_Union[_tables_pb2.TableRef, _Mapping]]] = ..., spared: _Optional[_Iterable[_Union[_tables_pb2.TableRef, _Mapping]]] = ..., traced: bool = ..., moves: _Optional[_Iterable[_Union[TableMove, _Mapping]]] = ..., name: _Optional[str] = ..., arrivals: _Optional[_Iterable[_Union[_barriers_pb2.Arrival, _Mapping]]] = ...) -> None: ...
+    watermark: int
+    def __init__(self, key: _Optional[_Union[BarrierKey, _Mapping]] = ..., action: _Optional[_Union[BarrierAction, str]] = ..., permission: _Optional[int] = ..., pairs: _Optional[_Iterable[_Union[Pair, _Mapping]]] = ..., all: bool = ..., set_hash: _Optional[int] = ..., tables: _Optional[_Iterable[_Union[_tables_pb2.TableRef, _Mapping]]] = ..., spared: _Optional[_Iterable[_Union[_tables_pb2.TableRef, _Mapping]]] = ..., traced: bool = ..., moves: _Optional[_Iterable[_Union[TableMove, _Mapping]]] = ..., name: _Optional[str] = ..., arrivals: _Optional[_Iterable[_Union[_barriers_pb2.Arrival, _Mapping]]] = ..., token: _Optional[int] = ..., watermark: _Optional[int] = ..., owner_tokens: _Optional[_Iterable[int]] = ..., newest_token: _Optional[int] = ...) -> None: ...
 
 class BarrierReport(_message.Message):
     __slots__ = ["all", "earlier", "key", "name", "pairs", "permission", "set_hash", "spec", "traces", "values", "what"]

@@ -1,0 +1,101 @@
+package scheduler
+
+import (
+	"slices"
+
+	"github.com/weir-project/weir/fsm"
+)
+
+// A group's barrier needs a moment at which all shards have arrived, and its watermark one at which all have reported a number. Each
+// new placement postpones that moment, so a steady flow of them would prevent it. The policies in this file leave gaps in that flow.
+// Each wait is bounded, so that one shard which never arrives or reports cannot block the scheduler.
+
+const (
+	// barrierWaitMS is how long drains and resizes wait for one barrier.
+	barrierWaitMS = 60_000
+	// watermarkWaitMS is how long a new shard waits for an advance of the watermark.
+	watermarkWaitMS = 5_000
+)
+
+// awaitsBarrier reports whether the group's barrier is collecting arrivals, which a move, a split or a merge would drop.
+func (p *planner) awaitsBarrier() bool {
+	b, open := p.in.View.OpenGroupBarrier(p.group.ID)
+	return open && !b.Begun() && p.nowMS-b.OpenedMS < barrierWaitMS
+}
+
+// supplyActor moves a shard to a worker that has the group's action, if a barrier needs that and no such worker has a shard. Balancing
+// would not, because it leaves waiting shards alone.
+func (p *planner) supplyActor() {
+	b, open := p.in.View.OpenGroupBarrier(p.group.ID)
+	if !open || b.Status == fsm.BarrierInWriting || p.room() == 0 {
+		return
+	}
+	to := p.idleWorkerWithAction()
+	if to == nil {
+		return
+	}
+	for _, from := range slices.Concat(p.draining, p.nodes) { // the shards of a draining worker have to move anyway
+		for row := range p.in.View.DispatchersOn(from.incarnation) {
+			if p.movable(row) && !p.pinned(row) {
+				p.move(row, from, to, "no worker with the action of the group's barrier has a shard")
+				return
+			}
+		}
+	}
+}
+
+// idleWorkerWithAction returns the most trusted worker with the action that can take a shard. It returns nil if a worker with the action
+// has a shard, or is about to get one.
+func (p *planner) idleWorkerWithAction() (best *member) {
+	pool := p.pool(p.feedByID(p.group.ID))
+	for worker := range p.in.View.Workers(p.group.Name) {
+		n := p.nodeOf[worker.Incarnation]
+		if n == nil || worker.Barriers != fsm.BarriersAct {
+			continue
+		}
+		if n.placements > 0 {
+			return nil
+		}
+		if m := pool.member(n); m != nil && m.free() && (best == nil || m.trust < best.trust) {
+			best = m
+		}
+	}
+	return best
+}
+
+// awaitsWatermark reports whether a new named shard waits for the next advance of the watermark; see fsm/watermark.go. The group's
+// oldest newcomer decides for all, so that they are placed together.
+func (p *planner) awaitsWatermark(row fsm.Dispatcher) bool {
+	if p.group.Watermark.TS == 0 || !p.in.View.IsNewcomer(&p.group, row) {
+		return false
+	}
+	if p.holdsNewcomers == nil {
+		p.holdsNewcomers = new(p.isWaveUnderWay())
+	}
+	return *p.holdsNewcomers
+}
+
+// isWaveUnderWay reports whether the shard before the oldest newcomer has just started, and the watermark has not advanced since. A single
+// new shard therefore starts at once. So does any during a barrier, which waits for it.
+func (p *planner) isWaveUnderWay() bool {
+	if _, open := p.in.View.OpenGroupBarrier(p.group.ID); open {
+		return false
+	}
+	for row := range p.in.View.AbsentDispatchers(p.group.ID) {
+		if p.in.View.IsNewcomer(&p.group, row) && !p.parked(row) {
+			previous := p.shardBefore(row.ID)
+			return previous.PlacedAt > p.group.WatermarkAt && p.nowMS-min(previous.PhaseMS, row.PhaseMS) < watermarkWaitMS
+		}
+	}
+	return false
+}
+
+// shardBefore returns the group's newest shard below an id, or the zero value if a bounded search finds none.
+func (p *planner) shardBefore(id fsm.DispatcherID) fsm.Dispatcher {
+	for back := range min(id, fsm.DispatcherID(p.in.Limits.Scan)) {
+		if row, exists := p.in.View.Dispatcher(id - back - 1); exists && p.feedOf(row).ID == p.group.ID {
+			return row
+		}
+	}
+	return fsm.Dispatcher{}
+}

@@ -1,0 +1,190 @@
+package shards_test
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/shards"
+	"github.com/weir-project/weir/shards/shardstest"
+)
+
+func TestEachHolderOfAnActionGetsAHigherToken(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster, c, attempts := shardstest.New(t), newCounters(), make(chan shards.Barrier, 8)
+		var calls atomic.Int32
+		config := shards.Config{Group: "g", Count: 4, OnBarrier: func(ctx context.Context, _ *shards.Shard, b shards.Barrier) error {
+			attempts <- b
+			switch calls.Add(1) {
+			case 1:
+				return errors.New("the store is down")
+			case 2:
+				<-ctx.Done()
+			}
+			return ctx.Err()
+		}}
+		lost := cluster.Start(config, c.handle)
+		time.Sleep(5 * time.Second)
+		wait := requestBarrier(t, cluster, "one")
+		first, repeated := <-attempts, <-attempts
+		cluster.Start(config, c.handle)
+		lost.CutLease()
+		_, err := wait()
+		require.NoError(t, err)
+		_, err = requestBarrier(t, cluster, "two")()
+		require.NoError(t, err)
+		takenOver, next := <-attempts, <-attempts
+
+		assert.Equal(t, first, repeated)
+		assert.Greater(t, takenOver.Token, first.Token)
+		assert.Greater(t, next.Token, takenOver.Token)
+		assert.Equal(t, []uint64{1, 1, 2}, []uint64{first.Sequence, takenOver.Sequence, next.Sequence})
+		assert.Positive(t, first.Watermark)
+		assert.Equal(t, first.Watermark, takenOver.Watermark)
+	})
+}
+
+func TestAShardMovesToTheWorkerThatHasTheAction(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster, c, began := shardstest.New(t), newCounters(), make(chan struct{}, 2)
+		config := c.config(func(ctx context.Context, s *shards.Shard) error {
+			began <- struct{}{}
+			return actionOf(time.Minute)(ctx, s)
+		})
+		lost := cluster.Start(config, c.handle)
+		cluster.Owner("g", "3")
+		wait := requestBarrier(t, cluster, "one")
+		<-began
+		old := cluster.Start(shards.Config{Group: "g", Count: 4}, c.handle)
+		lost.CutLease()
+		time.Sleep(30 * time.Second)
+		require.Same(t, old, cluster.Owner("g", "0"))
+		cluster.Start(config, c.handle)
+		_, err := wait()
+		require.NoError(t, err)
+		c.requireConsistent(t, 2)
+	})
+}
+
+func concernsOf(t *testing.T, cluster *shardstest.Cluster) map[string]*weirv1.Concern {
+	t.Helper()
+	group, err := cluster.Client().Group(t.Context(), "g", nil)
+	require.NoError(t, err)
+	concerns := map[string]*weirv1.Concern{}
+	for _, c := range group.GetConcerns() {
+		concerns[c.GetReason()] = c
+	}
+	return concerns
+}
+
+func TestHealthSaysWhatBlocksBarriersUntilThatEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster, c := shardstest.New(t), newCounters()
+		var isFixed atomic.Bool
+		cluster.CreateGroup("g", "good")
+		cluster.Start(shards.Config{Group: "g"}, func(ctx context.Context, s *shards.Shard) error {
+			if s.Name() == "bad" && !isFixed.Load() {
+				return errors.New("bad row")
+			}
+			return c.handle(ctx, s)
+		})
+		groups := weirv1.NewGroupsClient(cluster.Client())
+		_, err := requestBarrier(t, cluster, "one")()
+		require.NoError(t, err)
+		time.Sleep(3 * time.Second)
+
+		_, err = groups.ChangeShards(t.Context(), &weirv1.ChangeShardsRequest{Group: "g", Add: []string{"bad"}})
+		require.NoError(t, err)
+		barrier, err := requestBarrier(t, cluster, "two")()
+		require.ErrorContains(t, err, "shard bad kept failing")
+		require.Equal(t, "shard_failing", barrier.GetCancelCode())
+		require.Less(t, barrier.GetOpenMs(), uint64(10_000))
+		for range 100 {
+			time.Sleep(300 * time.Millisecond)
+			require.Contains(t, concernsOf(t, cluster)["BARRIER_BLOCKED"].GetDetail(), "shard bad keeps failing")
+		}
+
+		_, err = groups.ChangeShards(t.Context(), &weirv1.ChangeShardsRequest{Group: "g", Park: []string{"bad"}})
+		require.NoError(t, err)
+		time.Sleep(3 * time.Second)
+		require.Contains(t, concernsOf(t, cluster)["BARRIER_BLOCKED"].GetDetail(), "shard bad is parked")
+		require.Contains(t, concernsOf(t, cluster), "WATERMARK_HELD")
+
+		isFixed.Store(true)
+		_, err = groups.ResumeGroup(t.Context(), &weirv1.ResumeGroupRequest{Name: "g", Shards: []string{"bad"}})
+		require.NoError(t, err)
+		_, err = requestBarrier(t, cluster, "two")()
+		require.NoError(t, err)
+		time.Sleep(3 * time.Second)
+		require.Empty(t, concernsOf(t, cluster))
+	})
+}
+
+func TestAFailingShardDoesNotHoldABarrierInTheStreamSilently(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := shardstest.New(t)
+		cluster.Start(shards.Config{Group: "g", Count: 4}, func(ctx context.Context, s *shards.Shard) error {
+			if s.Name() == "2" {
+				return errors.New("bad row")
+			}
+			return s.Arrive(ctx, "v2", "")
+		})
+		time.Sleep(8 * time.Second)
+		waiting := concernsOf(t, cluster)["BARRIER_WAITING"]
+		require.Contains(t, waiting.GetDetail(), "shard 2")
+		require.Equal(t, weirv1.Severity_SEVERITY_ACTION_REQUIRED, waiting.GetSeverity())
+	})
+}
+
+// Each new shard needs a moment for its first number, which is the time at which it was added.
+func TestTheWatermarkAdvancesWhileShardsComeAndGo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := shardstest.New(t)
+		groups := weirv1.NewGroupsClient(cluster.Client())
+		watermark := func() int64 {
+			response, _ := groups.GetWatermark(t.Context(), &weirv1.GetWatermarkRequest{Group: "g"})
+			return response.GetWatermark()
+		}
+		var addedAt sync.Map
+		handle := func(ctx context.Context, s *shards.Shard) error {
+			atStart := watermark()
+			time.Sleep(300 * time.Millisecond)
+			if added, isNew := addedAt.LoadAndDelete(s.Name()); isNew && ctx.Err() == nil {
+				assert.Equal(t, atStart, watermark(), "the watermark has risen before shard %s had a number", s.Name())
+				assert.LessOrEqual(t, atStart, added)
+			}
+			for ctx.Err() == nil {
+				s.Advance(time.Now().UnixMilli())
+				time.Sleep(100 * time.Millisecond)
+			}
+			return nil
+		}
+		cluster.CreateGroup("g", "first")
+		for range 3 {
+			cluster.Start(shards.Config{Group: "g"}, handle)
+		}
+		time.Sleep(5 * time.Second)
+		const staying = 40
+		for i := range 200 {
+			change := &weirv1.ChangeShardsRequest{Group: "g", Add: []string{strconv.Itoa(i)}}
+			if i >= staying {
+				change.Remove = []string{strconv.Itoa(i - staying)}
+			}
+			addedAt.Store(change.GetAdd()[0], time.Now().UnixMilli())
+			_, err := groups.ChangeShards(t.Context(), change)
+			require.NoError(t, err)
+			time.Sleep(200 * time.Millisecond)
+			require.Less(t, time.Since(time.UnixMilli(watermark())), 12*time.Second, "after sign-up %d", i)
+		}
+		time.Sleep(10 * time.Second) // the last handlers need the client, which ends with the test
+	})
+}

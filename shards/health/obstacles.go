@@ -1,0 +1,81 @@
+package health
+
+import (
+	"fmt"
+
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/advice"
+)
+
+// A group may tolerate a failing shard, and a shard that a user has parked is no problem by itself. But barriers and the watermark need
+// every shard, so either one ends them for the whole group. This file reports that, in a group that uses them.
+
+// ReasonWatermarkHeld is the reason code of a parked shard that keeps its group's watermark from rising.
+const ReasonWatermarkHeld = "WATERMARK_HELD"
+
+// obstacleProblems are those during which the other shards work.
+func (e *Evaluator) obstacleProblems(c *census) (found []problem) {
+	if f, blocked := e.blockedBarriers(c); blocked {
+		found = append(found, problem{f, longPatienceMS})
+	}
+	if parked := &c.anyParked; parked.count > 0 && e.group.Watermark.TS > 0 {
+		cause := fmt.Sprintf("shard %s is parked, and the watermark never passes a shard", parked.table.Name)
+		found = append(found, problem{Finding{
+			Reason: ReasonWatermarkHeld, Shard: parked.table.Name, SinceMS: parked.sinceMS,
+			Summary: fmt.Sprintf("The watermark of group %s cannot rise.", e.group.Name),
+			Cause:   advice.Sentence(cause), Detail: "the watermark cannot rise: " + cause,
+			NextStep: e.unparkAdvice(), Command: "weir group resume " + fsm.GroupArguments(e.group.Name, parked.table.Name),
+		}, longPatienceMS})
+	}
+	return found
+}
+
+func (e *Evaluator) unparkAdvice() string {
+	if e.group.Group.Kind == fsm.GroupNamed {
+		return "Resume the shard when it can run, or drop it."
+	}
+	return "Resume the shard when it can run."
+}
+
+// blockedBarriers says why a request for a barrier would be rejected. While no shard works, another finding has the real problem.
+func (e *Evaluator) blockedBarriers(c *census) (Finding, bool) {
+	if usesBarriers := e.group.Chain.TS > 0 || e.group.HasAction; !usesBarriers || c.working == 0 {
+		return Finding{}, false
+	}
+	v := e.View.RequestObstacle(&e.group)
+	if v.OK() && c.keepsFailing() && e.meta.Level >= fsm.Level9 {
+		v.Reason, v.Facts.Table = fsm.ShardFailing, c.failing.table.Name
+	}
+	f := Finding{
+		Reason: ReasonBarrierBlocked, Shard: v.Facts.Table, SinceMS: e.meta.TimeMS,
+		Summary: fmt.Sprintf("Group %s cannot have barriers.", e.group.Name), Command: "weir group get " + e.group.Name,
+	}
+	var cause string
+	switch shard := fsm.GroupArguments(e.group.Name, f.Shard); {
+	case v.Reason == fsm.ShardParked:
+		cause, f.NextStep = "shard "+f.Shard+" is parked, and a barrier needs every shard", e.unparkAdvice()
+		f.SinceMS, f.Command = c.anyParked.sinceMS, "weir group resume "+shard
+	case v.Reason == fsm.ShardFailing:
+		cause, f.NextStep = "shard "+f.Shard+" keeps failing, and a barrier needs every shard", "Fix that shard's error. Parking it does not help."
+		f.Command = "weir group explain " + shard
+	case v.Reason == fsm.ShardUnowned:
+		cause, f.NextStep = "shard "+f.Shard+" has no owner, and a barrier needs every shard", "Start a worker that can take that shard."
+		f.Command = "weir group explain " + shard
+	case v.Reason != fsm.BarrierUnsupported:
+		return Finding{}, false
+	case v.Facts.Node != "":
+		cause, f.NextStep = fmt.Sprintf("worker %s does not support barriers", v.Facts.Node), "Restart that worker with a current library, or stop it."
+	case c.shards > fsm.MaxBarrierShards:
+		cause, f.NextStep = v.Facts.Detail, "Move some of its shards to another group."
+	default:
+		cause = v.Facts.Detail
+		f.NextStep = "Start a worker that has the action. If it was removed on purpose, run: weir group update " + e.group.Name + " --clear-action"
+	}
+	f.Cause, f.Detail = advice.Sentence(cause), "barriers are rejected: "+cause
+	return f, true
+}
+
+// keepsFailing also holds during the brief retries of a shard that obstructs barriers, so that the finding does not come and go with them.
+func (c *census) keepsFailing() bool {
+	return c.failing.count > 0 && c.failing.row.Failures >= fsm.ObstructingFailures
+}
