@@ -30,9 +30,20 @@ func groupBarrierBugs() []seededBug {
 			workload: working, fault: "splits", show: byModel(splits, "no shard works during an action", "every arrival is by the current owner"),
 		},
 		{
+			id: "action-reuses-its-token", breaks: "the shard that takes an action over gets the token of the lost holder",
+			file: "fsm/group_action.go", old: "b.Token = s.nextEpoch()", new: "b.Token = cmp.Or(b.Token, s.nextEpoch())",
+			workload: working, fault: "splits and expiries", show: byModel(splits, "each holder of an action has a higher token"),
+		},
+		{
+			id: "watermark-passes-a-new-shard", breaks: "the watermark rises to a number that was reached after a shard was added",
+			file: "fsm/watermark.go", old: "min(to.TS, feed.Reached)", new: "to.TS",
+			workload: working, fault: "shards that are added and removed",
+			show: byModel("TestGroupWatermarkPassesNoNewShard", "the watermark never passes a shard"),
+		},
+		{
 			id: "watermark-passes-an-unowned-shard", breaks: "a shard without a running owner does not hold its group's watermark",
-			file: "fsm/watermark.go", old: "if k, ok := d.withoutMinimum.first(feed.ID); ok {",
-			new:      "if k, ok := d.withoutMinimum.first(feed.ID); ok && !feed.IsGroup() {",
+			file: "fsm/watermark.go", old: "if row, ok := d.firstWithoutMinimum(&feed); ok {",
+			new:      "if row, ok := d.firstWithoutMinimum(&feed); ok && !feed.IsGroup() {",
 			workload: working, fault: "splits and expiries",
 			show: byModel("TestGroupWatermarkPassesNoShard", "the watermark never passes a shard"),
 		},

@@ -75,6 +75,8 @@ func (c *canon) feed(sh *shape, f *fsm.Changefeed) {
 	c.position(f.SyncPointAfter)
 	c.num(int(f.Resizing.Count))
 	c.num(int(f.Resizing.Left))
+	c.bool(f.HasAction)
+	c.num(int(f.Reached))
 }
 
 func (c *canon) table(t *tableShape) {
@@ -153,6 +155,7 @@ func (c *canon) row(r *rowShape) {
 	c.bool(r.HasRun)
 	c.bool(r.Waits)
 	c.bool(r.Leaving)
+	c.bool(r.newcomer)
 	c.num(r.node)
 	c.num(r.op)
 }

@@ -52,6 +52,9 @@ func TestEveryFieldOfEveryRowIsDecidedOn(t *testing.T) {
 			"Tolerance":      shown,
 			"WorkerCrashes":  backoff,
 			"Resizing":       taken,
+			"HasAction":      taken,
+			"Reached":        taken,
+			"ResumedMS":      when,
 		}},
 		{fsm.Table{}, map[string]string{
 			"ID": number, "Changefeed": taken, "Schema": constant, "Name": taken, "Dropping": taken, "Trigger": taken, "CreatedAt": when,
@@ -79,7 +82,7 @@ func TestEveryFieldOfEveryRowIsDecidedOn(t *testing.T) {
 			"Writer": taken, "WriterEpoch": number, "WriterIncarnation": number, "NotBegun": taken, "Unknown": taken, "OpenedAt": when,
 			"GrantedAt": when, "WrittenAt": when, "EndedAt": when, "OpenedMS": when, "OpenedBy": taken, "DeadlineMS": when,
 			"StuckAt": taken, "Notes": shown, "Seq": number, "Name": follows, "By": shown, "BegunAt": when, "GrantedMS": when, "EndedMS": when,
-			"Arrived": follows, "Canceling": taken, "Repeated": follows,
+			"Arrived": follows, "Canceling": taken, "Repeated": follows, "Token": number, "Watermark": shown, "Cancellation": shown,
 		}},
 	} {
 		typ := reflect.TypeOf(c.row)

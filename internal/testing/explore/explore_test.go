@@ -33,6 +33,10 @@ func TestGroupBarriersRaceWithSplits(t *testing.T) { requireNoViolation(t, group
 
 func TestGroupWatermarkPassesNoShard(t *testing.T) { requireNoViolation(t, groupWatermarkSplitWorld()) }
 
+func TestGroupWatermarkPassesNoNewShard(t *testing.T) {
+	requireNoViolation(t, groupWatermarkSignUpWorld())
+}
+
 func requireNoViolation(t *testing.T, w *World) {
 	t.Helper()
 	r, err := Explore(t.Context(), Config{World: w, MaxStates: statesForSeededBugs})

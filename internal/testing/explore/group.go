@@ -156,5 +156,8 @@ func (w *World) checkGroup(before, after *shape, a action) error {
 			return violation("a shard's failure stays local", "dispatcher %d is now %s", row.ID, row.Phase)
 		}
 	}
+	if err := checkActionToken(before, after); err != nil {
+		return err
+	}
 	return checkArrivals(before, after)
 }

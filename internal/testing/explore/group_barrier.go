@@ -222,6 +222,17 @@ func checkArrivals(before, after *shape) error {
 	return nil
 }
 
+// checkActionToken checks that each permission has a token which the cluster had not issued before, and will not issue again.
+func checkActionToken(before, after *shape) error {
+	was, is := before.groupBarrier(after.newestBarrier()), after.groupBarrier(after.newestBarrier())
+	isFresh := before.meta.LastEpoch < is.Token && is.Token <= after.meta.LastEpoch
+	if is.Permission != was.Permission && !isFresh {
+		return violation("each holder of an action has a higher token", "permission %d of barrier %s has %s, and %s was issued before",
+			is.Permission, is.Name, is.Token, before.meta.LastEpoch)
+	}
+	return nil
+}
+
 // completedBarrier returns the group's barrier that a transition has completed, or nil.
 func completedBarrier(before, after *shape) *groupBarrierShape {
 	number := after.newestBarrier()

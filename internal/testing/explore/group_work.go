@@ -2,6 +2,7 @@ package explore
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/weir-project/weir/fsm"
 )
@@ -12,7 +13,8 @@ import (
 //
 //   - From the first permission until a barrier ends, and when it completes, the stores equal the values of the arrivals.
 //   - An action runs only under the permission, so at most one runs at a time. With an action, no barrier completes without it.
-//   - The watermark never passes the counter of any shard, whether or not that has an owner.
+//   - The watermark never passes the counter of any shard, whether or not that has an owner. A shard that is added begins at
+//     the highest counter so far.
 //
 // A worker learns of barriers only from orders and responses, as a real one does.
 
@@ -39,6 +41,20 @@ func (s *state) lowestCounter(w *World, set cells) uint8 {
 		}
 	}
 	return lowest
+}
+
+// beginAtPresent lets a new shard begin at the highest number so far, like one that reads from the time of its addition on. In a world
+// without a watermark, it begins where it has stopped.
+func (s *state) beginAtPresent(w *World, shard string) {
+	if w.Work == 0 || !slices.Contains(w.Requests, doAdvance) {
+		return
+	}
+	present, own := slices.Max(s.done[:]), w.cellsOf(shard, fsm.WholeTable())
+	for i := range s.done {
+		if own&(1<<i) != 0 {
+			s.done[i] = present
+		}
+	}
 }
 
 // shardRecord is a placement's part in its group's barriers. The progress of its action is in record.barrier.
@@ -149,6 +165,9 @@ func (s *state) hearResult(a action, e *edge) bool {
 // shards report nothing.
 func (t *stepper) shardWatermarkActions(s *state, buf []action) []action {
 	sh, least := s.at.shape, t.world.Work
+	if len(sh.runningSets) == 0 && len(t.world.Tables) > 0 {
+		return buf // a leader proposes only a number that some shard has reported, and a new shard relies on that
+	}
 	for d := range sh.rows {
 		if sh.rows[d].HasRun {
 			least = min(least, s.lowestCounter(t.world, sh.rows[d].cells))

@@ -69,3 +69,14 @@ func groupWatermarkMoveWorld() *World {
 	w.Requests = []kind{doAdd, doMove, doAdvance}
 	return w
 }
+
+func groupWatermarkSignUpWorld() *World {
+	w := groupWatermarkMoveWorld()
+	w.Name, w.Short = "group watermark with new shards", true
+	w.Bounds = "2 shards that count to 2, of which 1 is added and removed at any time; 1 worker; proposals of any watermark that the " +
+		"worker allows"
+	w.Nodes, w.Workers, w.Losses = 1, 1, false
+	w.Tables = w.First[1:]
+	w.Requests = []kind{doAdd, doDropTable, doAddTable, doAdvance}
+	return w
+}

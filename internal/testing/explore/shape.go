@@ -60,6 +60,8 @@ type rowShape struct {
 	op    int // rank of the operator that holds the slot, or -1
 	held  bool
 	cells cells
+	// newcomer is set only in a world whose shards report numbers, since nothing else depends on it.
+	newcomer bool
 	// write and pass are the barriers (index + 1) that the dispatcher is ordered to write and to pass, or 0.
 	write, pass uint8
 	// hold is the number of the barrier at which a shard's start order holds it, or 0.
@@ -181,6 +183,7 @@ func (w *World) rowShapeOf(s *fsm.State, sh *shape, row fsm.Dispatcher) rowShape
 		r.node = sh.nodeOf(row.Incarnation)
 	} else {
 		_, r.held = s.HeldBy(row)
+		r.newcomer = w.Work > 0 && slices.Contains(w.Requests, doAdvance) && s.IsNewcomer(&sh.feeds[0], row)
 	}
 	return r
 }

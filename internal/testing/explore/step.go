@@ -204,6 +204,9 @@ func (t *stepper) applyEdge(s *state, a action, e *edge) bool {
 	if a.kind == doWait {
 		s.waited()
 	}
+	if a.kind == doAddTable {
+		s.beginAtPresent(t.world, t.world.Tables[a.table()].Name)
+	}
 	if a.kind == doDecide {
 		switch fsm.BarrierDecision(a.b) {
 		case fsm.DecideWritten: // administrators decide correctly

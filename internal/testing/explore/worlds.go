@@ -10,7 +10,7 @@ func Worlds() []*World {
 		barrierWorld(), decisionWorld(), syncWorld(), chainWorld(), barrierSplitWorld(), barrierMoveWorld(), barrierMovesWorld(), syncMoveWorld(),
 		moveWorld(), splitWorld(), restoreWorld(), lateTableWorld(), syncSkipWorld(),
 		groupBarrierCancelWorld(), groupBarrierSeriesWorld(), groupBarrierSplitWorld(), groupBarrierMoveWorld(),
-		groupWatermarkSplitWorld(), groupWatermarkMoveWorld(),
+		groupWatermarkSplitWorld(), groupWatermarkMoveWorld(), groupWatermarkSignUpWorld(),
 	}
 }
 
