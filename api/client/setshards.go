@@ -34,8 +34,8 @@ func (c *Client) setShards(ctx context.Context, req *weirv1.SetShardsRequest, op
 // so a slow caller cannot remove the shard of a tenant who has just signed up. For that, store a tenant before you add its shard,
 // and let list read current data.
 //
-// A tenant who returns under the same name may still have its old shard. So after a drop, SyncShards calls list again, and adds the
-// missing shards; the response then has such a name as both dropped and added. Repeat a call that has failed or was interrupted.
+// A tenant who returns under the same name may still have its old shard. So with [DropUnlisted], SyncShards calls list again, and adds
+// the missing shards; the response then has such a name as both dropped and added. Repeat a call that has failed or was interrupted.
 func (c *Client) SyncShards(
 	ctx context.Context, group string, list func(context.Context) ([]string, error), options ...SetShardsOption,
 ) (*weirv1.SetShardsResponse, error) {
@@ -49,13 +49,13 @@ func (c *Client) SyncShards(
 	}
 	req := &weirv1.SetShardsRequest{Group: group, Shards: shards, SeenIndex: before.GetHeader().GetIndex()}
 	first, err := c.setShards(ctx, req, options)
-	if err != nil || req.GetDryRun() || len(first.GetDropped()) == 0 {
+	if err != nil || req.GetDryRun() || !req.GetAllowDrop() { // the response to a repeated request names no dropped shard
 		return first, err
 	}
 	// This call drops nothing, so it needs no third. A tenant who is stored after this list finds the shard gone, and adds it.
 	second, err := c.SyncShards(ctx, group, list)
 	if err != nil {
-		return nil, fmt.Errorf("check the list again after dropping shards: %w", err)
+		return nil, fmt.Errorf("check the list again, since shards may have been dropped: %w", err)
 	}
 	second.Added, second.Dropped = append(first.GetAdded(), second.GetAdded()...), first.GetDropped()
 	return second, nil

@@ -76,6 +76,16 @@ func TestSetShards(t *testing.T) {
 			require.Equal(t, "[c b] [b]", fmt.Sprint(r.GetAdded(), r.GetDropped()))
 			require.ElementsMatch(t, tenants, f.shardNames())
 		},
+		"reads the list again even if the response names no drop, as a replayed one does": func(t *testing.T, f *groupFixture) {
+			tenants := []string{"a", "b"}
+			_, err := f.client.SyncShards(t.Context(), "g", func(context.Context) ([]string, error) {
+				read := tenants
+				tenants = []string{"a", "b", "c"}
+				return read, nil
+			}, client.DropUnlisted())
+			require.NoError(t, err)
+			require.ElementsMatch(t, tenants, f.shardNames())
+		},
 		"changes nothing in the dry run of a sync": func(t *testing.T, f *groupFixture) {
 			list := func(context.Context) ([]string, error) { return []string{"c"}, nil }
 			_, err := f.client.SyncShards(t.Context(), "g", list, client.DropUnlisted(), client.DryRun())

@@ -315,3 +315,6 @@ def test_a_slow_sync_restores_the_shard_of_a_tenant_who_has_returned(weir_cluste
         response = asyncio.run(sync()) if awaited else client.sync_shards(lambda: lists.pop(0), allow_drop=True)
         assert (response.added, response.dropped) == (["c", "b"], ["b"])
         assert sorted(client.set_shards([]).kept_unlisted) == ["a", "b", "c"]
+        lists += [["a", "b", "c"], ["d"]]  # the first response names no drop, as a replayed one does
+        response = asyncio.run(sync()) if awaited else client.sync_shards(lambda: lists.pop(0), allow_drop=True)
+        assert response.added == ["d"]

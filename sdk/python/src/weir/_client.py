@@ -192,13 +192,13 @@ class Client:
     ) -> SetShardsResponse:
         """Is `set_shards` for the result of a function, and drops no shard that is created after that was called.
 
-        A tenant who returns under the same name may still have its old shard. So after a drop, this calls the function
-        again, and adds the missing shards. Repeat a call that has failed or was interrupted.
+        A tenant who returns under the same name may still have its old shard. So with `allow_drop`, this calls the
+        function again, and adds the missing shards. Repeat a call that has failed or was interrupted.
         """
         until = _until(timeout)
         seen = _block(self._requests.index(until))
         first = _block(self._requests.set_shards(list_names(), allow_drop, dry_run, seen, until))
-        if dry_run or not first.dropped:
+        if dry_run or not allow_drop:  # the response to a repeated request names no dropped shard
             return first
         return _combined(first, _block(self._requests.set_shards(list_names(), False, False, 0, until)))
 
@@ -253,7 +253,7 @@ class AsyncClient:
         until = _until(timeout)
         seen = await _suspend(self._requests.index(until))
         first = await _suspend(self._requests.set_shards(await list_names(), allow_drop, dry_run, seen, until))
-        if dry_run or not first.dropped:
+        if dry_run or not allow_drop:  # the response to a repeated request names no dropped shard
             return first
         return _combined(first, await _suspend(self._requests.set_shards(await list_names(), False, False, 0, until)))
 
