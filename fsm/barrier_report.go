@@ -110,7 +110,7 @@ func (d *data) answerPair(inc Incarnation, r *checkedReport, p Pair, value strin
 		return d.answerPassed(row, t, r)
 	case BarrierReportWritten, BarrierReportNotBegun, BarrierReportUnknown:
 		return d.answerHolder(row, r.BarrierReport)
-	case BarrierReportFound:
+	case BarrierReportFound, BarrierReportAlreadyCommitted:
 	}
 	return Malformed
 }
@@ -142,7 +142,7 @@ func (s *State) applyBarrierReport(inc Incarnation, r *checkedReport, p Pair, va
 			s.setBarrier(b)
 		}
 		s.markDirty(b.Key)
-	case BarrierReportFound: // never counted for a changefeed
+	case BarrierReportFound, BarrierReportAlreadyCommitted: // never counted for a changefeed
 	}
 	return ReportCounted
 }

@@ -78,12 +78,13 @@ type BarrierReportKind uint8
 // The kinds of barrier reports. Every participant first reports that it is waiting. The holder of the write permission then
 // reports the outcome of its write, and the others report that they have passed.
 const (
-	BarrierReportWaiting  BarrierReportKind = iota + 1 // all earlier rows are at the sink, and the dispatcher is blocked
-	BarrierReportWritten                               // the barrier is at the sink
-	BarrierReportPassed                                // the dispatcher has received its pass order
-	BarrierReportNotBegun                              // the holder is stopping, and has not started to write
-	BarrierReportUnknown                               // the write may or may not have reached the sink
-	BarrierReportFound                                 // a shard has found its group's barrier in its stream, and asks to open it
+	BarrierReportWaiting          BarrierReportKind = iota + 1 // all earlier rows are at the sink, and the dispatcher is blocked
+	BarrierReportWritten                                       // the barrier is at the sink
+	BarrierReportPassed                                        // the dispatcher has received its pass order
+	BarrierReportNotBegun                                      // the holder is stopping, and has not started to write
+	BarrierReportUnknown                                       // the write may or may not have reached the sink
+	BarrierReportFound                                         // a shard has found its group's barrier in its stream, and asks to open it
+	BarrierReportAlreadyCommitted                              // an earlier barrier of the same name has committed a group's action
 )
 
 // Pair names a placement.
@@ -111,7 +112,7 @@ type BarrierReport struct {
 	Earlier Position
 	// Spec is set for a changefeed's BarrierReportWaiting.
 	Spec BarrierSpec
-	// Name is set for BarrierReportFound, which has one pair and no key. Values has the value of each pair, for the
+	// Name is set for BarrierReportFound, which has one pair; answerFound explains its key. Values has the value of each pair, for the
 	// BarrierReportWaiting of shards.
 	Name   string
 	Values []string

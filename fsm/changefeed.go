@@ -159,6 +159,9 @@ func (s *State) stopForPause(row Dispatcher, reason string, x entryContext) bool
 	switch {
 	case row.Phase == Running:
 		op = s.newOperator(s.describe(Operator{Kind: OpStop, Epoch: row.Epoch}, row), x)
+		if s.recordsStopCauses() {
+			op.Cause = s.StopCauseOf(row)
+		}
 		row.Slot = op.ID
 		s.setOperator(op)
 		s.setPhase(row, Stopping, x)

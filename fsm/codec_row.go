@@ -179,6 +179,7 @@ func (o *Operator) code(c *wire.Coder) {
 			c.Bool(&o.Warm)
 			c.Bool(&o.Superseded)
 		},
+		func(c *wire.Coder) { wire.Uint8(c, &o.Cause) },
 	)
 }
 
@@ -248,7 +249,7 @@ func (r *PlacementRecord) code(c *wire.Coder) {
 	wire.Optional(c, func(c *wire.Coder) {
 		wire.Uint(c, &r.Group)
 		c.Uint64(&r.RanMS)
-	})
+	}, func(c *wire.Coder) { wire.Uint8(c, &r.Cause) })
 }
 
 // code encodes the settings of level 1. Those of later levels are optional, and must therefore come last in the enclosing row or

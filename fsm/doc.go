@@ -74,6 +74,7 @@
 //	barrier_report.go              validating and recording reports
 //	group_barrier.go               the barriers of groups
 //	group_arrivals.go              their orders, reports and values
+//	group_markers.go               those that shards find in their streams
 //	barrier_effects.go             participants; tables added, dropped and renamed by DDL
 //	table_start.go                 barriers from before a table was added
 //	scope.go, pattern.go           which created and renamed tables a changefeed replicates

@@ -10,7 +10,7 @@ import (
 )
 
 // This file has the exchange between a group's barrier (group_barrier.go) and its workers: the orders that announce it, and the
-// reports with which shards open it and arrive. answerPair has already checked that a report comes from the shard's current owner.
+// reports with which shards arrive. answerPair has already checked that a report comes from the shard's current owner.
 
 // MaxArrivalValue is the limit of a shard's value, in bytes.
 const MaxArrivalValue = 256
@@ -105,7 +105,7 @@ func (d *data) answerShard(group *Changefeed, row Dispatcher, r *checkedReport, 
 		return BarrierForget
 	case b.Status == BarrierEnded:
 		return b.finalAnswer()
-	case r.What == BarrierReportWritten || r.What == BarrierReportNotBegun:
+	case r.What == BarrierReportWritten || d.reportsNamesake(r.What):
 		return d.answerHolder(row, r.BarrierReport)
 	case r.What != BarrierReportWaiting || !IsArrivalValue(value):
 		return Malformed
@@ -125,23 +125,9 @@ func (b *Barrier) finalAnswer() Reason {
 	return BarrierCanceled
 }
 
-// answerFound answers a shard that has found a barrier in its stream. A shard cannot continue past such a barrier, so it may open it
-// again after a cancellation. It must not do that to a client's, at which it has merely been late.
-func (d *data) answerFound(group *Changefeed, r *checkedReport) Reason {
-	if len(r.Pairs) != 1 || CheckBarrierName(r.Name) != nil {
-		return Malformed
-	}
-	b, known := d.GroupBarrierNamed(group, r.Name)
-	switch {
-	case known && b.Status != BarrierEnded:
-		return ReportInert
-	case known && (b.Result == BarrierWritten || b.Requested()):
-		return b.finalAnswer()
-	case group.Status != ChangefeedRunning || !d.BarrierObstacle(group).OK():
-		return EarlierEventOpen
-	default:
-		return ReportCounted
-	}
+// reportsNamesake includes the encoding of level 8, which the workers of that release keep sending.
+func (d *data) reportsNamesake(what BarrierReportKind) bool {
+	return what == BarrierReportNotBegun || (what == BarrierReportAlreadyCommitted && d.letsStoresDecide())
 }
 
 // recordShardReport records a report that answerShard has counted.
@@ -151,7 +137,7 @@ func (s *State) recordShardReport(group Changefeed, row Dispatcher, r *BarrierRe
 		return
 	}
 	b, _ := s.Barrier(r.Key)
-	if r.What == BarrierReportNotBegun {
+	if s.reportsNamesake(r.What) {
 		// The holder's store says that a forgotten barrier of this name has committed the action. The shards may pass, but no client
 		// must take these values for the ones that were committed.
 		b.Repeated = true

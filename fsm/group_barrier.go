@@ -11,7 +11,7 @@ import (
 // so four things differ:
 //
 //   - A barrier has a name, and the group numbers its barriers. That number is the ts of the key. A client opens one, or a shard
-//     that finds it in its own stream (group_arrivals.go). Only one is open at a time.
+//     that finds it in its own stream (group_markers.go). Only one is open at a time.
 //   - An arrival belongs to a placement, and ends with it: the successor may continue at another point of its stream.
 //   - The first permission makes the arrivals final, because the action may commit at any time from then on. The barrier has then
 //     begun. A placement that starts afterwards is held: it may run the action, but does no work until the barrier has ended.
@@ -132,6 +132,9 @@ func (m *RequestBarrier) apply(s *State, x entryContext) Verdict {
 	if hadNoEffect := b.Result == BarrierVoid && !b.Begun(); known && !hadNoEffect {
 		return accepted(s.barrierFacts(b))
 	}
+	if known && !b.Requested() && s.letsStoresDecide() { // the shards would arrive wherever they are, instead of at the marker
+		return rejected(BarrierCanceled, s.barrierFacts(b))
+	}
 	if v := s.RequestObstacle(&group); !v.OK() {
 		return v
 	}
@@ -213,7 +216,7 @@ func (s *State) endGroupBarrier(b Barrier, result BarrierResult, x entryContext)
 	}
 	if old := b.Key; old.At.TS > KeptGroupBarriers {
 		old.At.TS -= KeptGroupBarriers
-		s.endedBarriers.drop(&s.hash, old)
+		s.evictGroupBarrier(old)
 	}
 }
 
@@ -230,6 +233,7 @@ func (s *State) releaseShards(group ChangefeedID) {
 
 // forgetGroupBarriers is called when a group's row is deleted.
 func (s *State) forgetGroupBarriers(group *Changefeed) {
+	s.forgetMarkers(group.ID)
 	for _, b := range slices.Collect(s.GroupBarriers(group)) {
 		if _, open := s.barriers.drop(&s.hash, b.Key); open {
 			s.unindexBarrier(b)

@@ -35,6 +35,11 @@ func groupBarrierSentences() map[Reason]func(Facts) explanation {
 			return says("shard %s of group %s has no owner", f.Table, f.Changefeed).because(stopsTheOthers).
 				next("start a worker that can take it, or see why none does: weir group explain %s", GroupArguments(f.Changefeed, f.Table))
 		},
-		BarrierCanceled: singleReport,
+		BarrierCanceled: func(f Facts) explanation {
+			return says("barrier %s of group %s was canceled, and cannot be requested", f.BarrierName(), f.Changefeed).
+				because("it has its place in the shards' streams, and a request would stop them wherever they are").
+				next("the shards open it again when they find it; wait for that: weir group barrier --wait-only %s",
+					GroupArguments(f.Changefeed, f.BarrierName()))
+		},
 	}
 }

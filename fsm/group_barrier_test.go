@@ -151,6 +151,25 @@ func newBarrierGroup(t *testing.T, shards *fsm.CreateGroup) (l *level5Log, group
 	}
 }
 
+func TestAMarkerWithoutAnActionLastsAsLongAsItsGroup(t *testing.T) {
+	l, group, arrive := newBarrierGroup(t, &fsm.CreateGroup{Name: "g", Count: 1})
+	_, row, _ := l.state.Shard(group, "0")
+	found := func(name uint64) *fsm.BarrierReport {
+		return &fsm.BarrierReport{What: fsm.BarrierReportFound, Name: fmt.Sprint(name), Pairs: []fsm.Pair{{Dispatcher: row.ID, Epoch: row.Epoch}}}
+	}
+	for number := uint64(1); number <= fsm.KeptGroupBarriers+1; number++ {
+		l.do(&fsm.ReportBarrier{Node: "g/w", Incarnation: row.Incarnation, Reports: []fsm.BarrierReport{*found(number)}})
+		require.Equal(t, fsm.ReportCounted, arrive(number))
+	}
+	require.Equal(t, []fsm.Reason{fsm.BarrierPass}, restoredFrom(t, l.state.View()).BarrierAnswers(row.Incarnation, found(1)))
+
+	l.do(&fsm.RemoveGroup{Name: "g"})
+	l.obey(100)
+	for section := range l.state.View().Rows() {
+		require.NotEqual(t, fsm.SectionMarkers, section)
+	}
+}
+
 func TestAGroupForgetsItsOldestBarriers(t *testing.T) {
 	l, group, arrive := newBarrierGroup(t, &fsm.CreateGroup{Name: "g", Count: 1})
 	for number := uint64(1); number <= fsm.KeptGroupBarriers+1; number++ {

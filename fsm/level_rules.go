@@ -131,6 +131,13 @@ func (d *data) separatesParkingFromPause() bool { return d.atRecordedLevel(Level
 // the shard had an owner.
 func (d *data) keepsNotesAcrossOwners() bool { return d.atRecordedLevel(Level9) }
 
+// Before, only the retained records said whether a barrier in a stream had completed, and a request could reopen a canceled one. A
+// skipped action had no report of its own.
+func (d *data) letsStoresDecide() bool { return d.atRecordedLevel(Level9) }
+
+// Before, neither an operator nor the record of a placement said why a shard was stopped.
+func (d *data) recordsStopCauses() bool { return d.atRecordedLevel(Level9) }
+
 // Before, a barrier needed an action only while a live worker had one, and the action got neither a token nor the watermark.
 func (d *data) recordsActions() bool { return d.atRecordedLevel(Level9) }
 

@@ -317,7 +317,7 @@ func (s *State) recordHistory(row Dispatcher, why endCause, x entryContext) {
 	record := PlacementRecord{
 		Dispatcher: row.ID, Epoch: row.Epoch, Node: n.Name, Incarnation: row.Incarnation, HasRun: row.HasRun,
 		PlacedAt: row.PlacedAt, EndedAt: x.index, EndedMS: s.meta.TimeMS, WallMS: x.wallMS, Reason: why.reason,
-		Detail: why.detail, Operator: op.ID, OperatorKind: op.Kind, Position: row.Position,
+		Detail: why.detail, Operator: op.ID, OperatorKind: op.Kind, Cause: op.Cause, Position: row.Position,
 	}
 	if s.recordsShardRuns(&n) {
 		record.Group, record.RanMS = ChangefeedID(s.feedOf(row)), s.ranMS(&row)

@@ -114,7 +114,7 @@ const (
 	BarrierUnsupported
 	BarrierBegun
 	BarrierCompleted
-	BarrierCanceled // only an answer to a report
+	BarrierCanceled
 	GroupChanged
 	// Feature level 9.
 	ShardFailing

@@ -279,6 +279,8 @@ type Operator struct {
 	// Count and Children describe the new shards of a Split or a Merge in a group. They are zero below level 5.
 	Count    uint32
 	Children []Child
+	// Cause is why a Stop was ordered for a shard. It is zero below level 9.
+	Cause StopCause
 }
 
 // Barrier is an open barrier or the record of an ended one.
@@ -358,6 +360,8 @@ type PlacementRecord struct {
 	// stored.
 	Operator     OpID
 	OperatorKind OperatorKind
+	// Cause is that of the operator.
+	Cause StopCause
 	// Position is where the next placement starts.
 	Position Position
 	// Seq orders records by their end.

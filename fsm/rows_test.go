@@ -123,7 +123,7 @@ func TestEveryRowTypeOfTheStateIsASection(t *testing.T) {
 			rows++
 		}
 	}
-	require.Equal(t, int(SectionArrivals), rows)
+	require.Equal(t, int(SectionMarkers), rows)
 	require.Contains(t, Section(rows+1).String(), "unknown")
 }
 

@@ -33,6 +33,7 @@ const (
 	SectionWorkerLosses   // empty below level 6
 	SectionShardLosses    // empty below level 6
 	SectionArrivals       // empty below level 8
+	SectionMarkers        // empty below level 9
 )
 
 // String returns the section's name.
@@ -43,7 +44,7 @@ func (s Section) String() string {
 		SectionFinished: "finished", SectionRequests: "requests", SectionHistory: "history", SectionBarriers: "barriers",
 		SectionBarrierRecords: "barrier-records", SectionRevocations: "revocations", SectionPins: "pins", SectionStragglers: "stragglers",
 		SectionWarmUpFailures: "warm-up-failures", SectionWorkerLosses: "worker-losses", SectionShardLosses: "shard-losses",
-		SectionArrivals: "arrivals",
+		SectionArrivals: "arrivals", SectionMarkers: "markers",
 	}, s)
 }
 
@@ -59,7 +60,7 @@ func (v *View) Rows() iter.Seq2[Section, []byte] {
 			emit(&v.requests, yield) && emit(&v.history, yield) &&
 			emit(&v.barriers, yield) && emit(&v.endedBarriers, yield) && emit(&v.revocations, yield) && emit(&v.pins, yield) &&
 			emit(&v.stragglers, yield) && emit(&v.warmUpFailures, yield) && emit(&v.workerLosses, yield) && emit(&v.shardLosses, yield) &&
-			emit(&v.arrivals, yield)
+			emit(&v.arrivals, yield) && emit(&v.markers, yield)
 	}
 }
 
@@ -120,8 +121,7 @@ func (b *Builder) Add(section Section, row []byte) error {
 }
 
 func (b *Builder) add(section Section, c *wire.Coder) error {
-	s := b.s
-	switch section {
+	switch s := b.s; section {
 	case SectionMeta:
 		b.gotMeta = true
 		s.meta.code(c)
@@ -162,6 +162,8 @@ func (b *Builder) add(section Section, c *wire.Coder) error {
 		return decodeRow(s, &s.shardLosses, c, nil)
 	case SectionArrivals:
 		return decodeRow(s, &s.arrivals, c, nil)
+	case SectionMarkers:
+		return decodeRow(s, &s.markers, c, nil)
 	default:
 		return fmt.Errorf("%w: unknown section %d", ErrRows, section)
 	}

@@ -53,6 +53,7 @@ type data struct {
 	workerLosses   rowset[pair, WorkerLoss]
 	shardLosses    rowset[DispatcherID, ShardLoss]
 	arrivals       rowset[arrivalKey, Arrival]
+	markers        rowset[Marker, Marker]
 
 	derived
 }
@@ -142,6 +143,7 @@ func newData() data {
 		shardLosses: newRowset(SectionShardLosses, cmp.Compare[DispatcherID],
 			func(r ShardLoss) DispatcherID { return r.Shard }, (*ShardLoss).code),
 		arrivals: newRowset(SectionArrivals, compareArrivalKeys, Arrival.key, (*Arrival).code),
+		markers:  newRowset(SectionMarkers, compareMarkers, Marker.key, (*Marker).code),
 		derived:  newDerived(),
 	}
 }
@@ -189,7 +191,7 @@ func (d *data) cloneData() data {
 		requests: d.requests.clone(), history: d.history.clone(), barriers: d.barriers.clone(), endedBarriers: d.endedBarriers.clone(),
 		revocations: d.revocations.clone(), pins: d.pins.clone(), stragglers: d.stragglers.clone(),
 		warmUpFailures: d.warmUpFailures.clone(), workerLosses: d.workerLosses.clone(), shardLosses: d.shardLosses.clone(),
-		arrivals: d.arrivals.clone(), derived: d.cloneDerived(),
+		arrivals: d.arrivals.clone(), markers: d.markers.clone(), derived: d.cloneDerived(),
 	}
 }
 
@@ -236,6 +238,7 @@ func (d *data) ownScratch() {
 	d.revocations.scratch, d.pins.scratch, d.stragglers.scratch = new(Revocation), new(pin), new(Straggler)
 	d.warmUpFailures.scratch, d.workerLosses.scratch, d.shardLosses.scratch = new(WarmUpFailure), new(WorkerLoss), new(ShardLoss)
 	d.arrivals.scratch = new(Arrival)
+	d.markers.scratch = new(Marker)
 	d.hash.coder = wire.Coder{}
 }
 

@@ -42,20 +42,26 @@ var ErrBarrierCanceled = worker.ErrBarrierCanceled
 // The polls of package shardsql arrive by themselves, so a handler that uses those needs neither method.
 func (s *Shard) Barriers() <-chan string { return s.state().Barriers() }
 
-// Arrive reports that the shard has reached a barrier, and waits until all other shards have, and the group's action has succeeded. value
-// is for that action and for clients, such as the shard's offset. It has at most 256 bytes of UTF-8, and must not be a secret.
+// Arrive reports that the shard has reached a barrier, and waits until all other shards have, and the group's action has succeeded.
+//
+// Arrive first waits for the shard's open transactions of package shardsql, and holds later ones back. It therefore fails with the context
+// of such a transaction. The handler must stop any other writes itself. Arrive then calls value, which may only read, and may be nil. Its
+// result is for the action and for clients, such as the shard's offset. That has at most 256 bytes of UTF-8, and must not be a secret.
 //
 // If the barrier is not open, Arrive opens it, and each other shard has to find it in its own stream. Commit an offset beyond such a
-// barrier only after Arrive has returned nil, so that a successor finds it too. Arrive returns at once for a barrier that has completed.
+// barrier only after Arrive has returned nil, so that a successor finds it too. Arrive returns at once for a barrier that has completed;
+// see Config.BarrierCommitted.
 //
-// Arrive first waits for the shard's open transactions of package shardsql, and holds later ones back. The handler must stop any other
-// writes itself. If ctx ends during the wait, the shard gives up its ownership, because the action may be relying on its value.
-func (s *Shard) Arrive(ctx context.Context, name, value string) error {
+// If ctx ends during the wait, the shard gives up its ownership, because the action may be relying on its value.
+func (s *Shard) Arrive(ctx context.Context, name string, value func(context.Context) (string, error)) error {
 	return s.state().Arrive(ctx, name, value)
 }
 
 // Advance reports that the shard has reached a number, such as the time of its newest committed event. The group's watermark is the lowest
 // of these. A number that is not above the handler's earlier ones, or not above 0, has no effect.
+//
+// Inside a transaction of package shardsql, the number takes effect at the commit, and not at all after a rollback. That applies to each
+// transaction of the shard whose function is running at that moment, also in another goroutine.
 //
 // Each new handler holds the watermark until it has reported a higher number, so call Advance at the start too, and while there is no work.
 func (s *Shard) Advance(number int64) { s.state().Advance(number) }
@@ -75,6 +81,14 @@ func (c Config) barrierSupport() fsm.BarrierSupport {
 func (c Config) useBarriers(w *worker.Worker) {
 	if c.ArrivalValue != nil {
 		w.ArrivalValue = func(ctx context.Context, s *worker.Shard) (string, error) { return c.ArrivalValue(ctx, (*Shard)(s)) }
+	}
+	if c.BarrierCommitted != nil {
+		w.BarrierCommitted = func(ctx context.Context, s *worker.Shard, name string) (bool, error) {
+			return c.BarrierCommitted(ctx, (*Shard)(s), name)
+		}
+	}
+	if c.OnBarrier == nil {
+		return
 	}
 	w.OnBarrier = func(ctx context.Context, s *worker.Shard, action *worker.Action) error {
 		b := Barrier{

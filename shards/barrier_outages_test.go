@@ -136,7 +136,7 @@ func TestAFailingShardDoesNotHoldABarrierInTheStreamSilently(t *testing.T) {
 			if s.Name() == "2" {
 				return errors.New("bad row")
 			}
-			return s.Arrive(ctx, "v2", "")
+			return s.Arrive(ctx, "v2", nil)
 		})
 		time.Sleep(8 * time.Second)
 		waiting := concernsOf(t, cluster)["BARRIER_WAITING"]

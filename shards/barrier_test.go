@@ -27,6 +27,8 @@ type counters struct {
 	actions [][2]map[string]int
 	// deaf names a shard that does not arrive.
 	deaf atomic.Value
+	// committed has the names of the barriers whose action has succeeded.
+	committed sync.Map
 }
 
 func newCounters() *counters { return &counters{counts: map[string]int{}} }
@@ -36,6 +38,15 @@ func (c *counters) add(shard string, n int) int {
 	defer c.mu.Unlock()
 	c.counts[shard] += n
 	return c.counts[shard]
+}
+
+func (c *counters) valueOf(s *shards.Shard) func(context.Context) (string, error) {
+	return func(context.Context) (string, error) { return strconv.Itoa(c.add(s.Name(), 0)), nil }
+}
+
+func (c *counters) hasCommitted(_ context.Context, _ *shards.Shard, name string) (bool, error) {
+	_, found := c.committed.Load(name)
+	return found, nil
 }
 
 func (c *counters) handle(ctx context.Context, s *shards.Shard) error {
@@ -56,7 +67,7 @@ func (c *counters) handle(ctx context.Context, s *shards.Shard) error {
 			return nil
 		case <-time.After(100 * time.Millisecond):
 		case name := <-barriers:
-			if err := s.Arrive(ctx, name, strconv.Itoa(c.add(s.Name(), 0))); err != nil && !errors.Is(err, shards.ErrBarrierCanceled) {
+			if err := s.Arrive(ctx, name, c.valueOf(s)); err != nil && !errors.Is(err, shards.ErrBarrierCanceled) {
 				return err
 			}
 		}
@@ -65,8 +76,11 @@ func (c *counters) handle(ctx context.Context, s *shards.Shard) error {
 
 // config returns a worker whose action calls during.
 func (c *counters) config(during func(context.Context, *shards.Shard) error) shards.Config {
-	return shards.Config{Group: "g", Count: 4, OnBarrier: func(ctx context.Context, s *shards.Shard, b shards.Barrier) error {
+	action := func(ctx context.Context, s *shards.Shard, b shards.Barrier) error {
 		err := during(ctx, s)
+		if err == nil {
+			c.committed.Store(b.Name, true)
+		}
 		given, stored := map[string]int{}, map[string]int{}
 		for _, a := range b.Arrivals {
 			given[a.Shard], _ = strconv.Atoi(a.Value)
@@ -76,7 +90,8 @@ func (c *counters) config(during func(context.Context, *shards.Shard) error) sha
 		defer c.mu.Unlock()
 		c.actions = append(c.actions, [2]map[string]int{given, stored})
 		return err
-	}}
+	}
+	return shards.Config{Group: "g", Count: 4, OnBarrier: action, BarrierCommitted: c.hasCommitted}
 }
 
 func (c *counters) requireConsistent(t *testing.T, attempts int) {
@@ -273,7 +288,8 @@ func TestShardsMeetAtBarriersInTheirStreams(t *testing.T) {
 			for _, marker := range []int{1, 2, 1} { // the last is a replay
 				time.Sleep(time.Duration(s.Keys().Number) * time.Second)
 				assert.Empty(t, s.Barriers(), "a barrier that another shard has found is not due yet")
-				assert.NoError(t, s.Arrive(ctx, fmt.Sprint("ddl-", marker), strconv.Itoa(c.add(s.Name(), 10))))
+				c.add(s.Name(), 10)
+				assert.NoError(t, s.Arrive(ctx, fmt.Sprint("ddl-", marker), c.valueOf(s)))
 			}
 		})()
 		c.requireConsistent(t, 2)
@@ -284,7 +300,8 @@ func TestARequestedBarrierDoesNotDeadlockWithOneInTheStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster, c := shardstest.New(t), newCounters()
 		run := startStreams(cluster, c.config(actionOf(0)), func(ctx context.Context, s *shards.Shard) {
-			assert.NoError(t, s.Arrive(ctx, "found", strconv.Itoa(c.add(s.Name(), 1))))
+			c.add(s.Name(), 1)
+			assert.NoError(t, s.Arrive(ctx, "found", c.valueOf(s)))
 		})
 		wait := requestBarrier(t, cluster, "requested")
 		time.Sleep(time.Second)
@@ -306,7 +323,7 @@ func TestAHandlerThatStopsWaitingLosesItsShard(t *testing.T) {
 				once.Do(func() {
 					impatient, cancel := context.WithTimeout(ctx, 5*time.Second)
 					defer cancel()
-					checks <- s.Arrive(impatient, "found", "")
+					checks <- s.Arrive(impatient, "found", nil)
 					checks <- s.Check()
 				})
 			}

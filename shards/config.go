@@ -85,6 +85,9 @@ type Config struct {
 	// OnBarrier is the group's action. When all shards have arrived at a barrier, one owner calls it, and the others wait until it has
 	// succeeded. It is called again after an error, and on another shard if that owner is lost, so write with shardsql.Once.
 	OnBarrier func(ctx context.Context, s *Shard, b Barrier) error
+	// BarrierCommitted reports whether the store has the commit of a barrier's action; use shardsql.Committed. A worker with OnBarrier
+	// needs it for barriers in the stream. A shard passes such a barrier if this is true, and otherwise the shards meet and run the action.
+	BarrierCommitted func(ctx context.Context, s *Shard, name string) (bool, error)
 	// ArrivalValue returns the value with which the polls of package shardsql arrive at a barrier. It is called once the shard's
 	// transactions have ended, and may only read. The default value is empty.
 	ArrivalValue func(ctx context.Context, s *Shard) (string, error)

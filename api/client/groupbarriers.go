@@ -80,6 +80,9 @@ func barrierError(b *weirv1.GroupBarrier) error {
 	case b.GetState() != weirv1.GroupBarrierState_GROUP_BARRIER_STATE_COMPLETED:
 		e.Reason, e.Facts["cancel_code"] = ReasonBarrierCanceled, b.GetCancelCode()
 		m = advice.Sayf("barrier %s of group %s has not completed", b.GetName(), b.GetGroup()).Because("%s", b.GetCancelCause())
+		if b.GetFoundInStream() {
+			return e.saying(m.Next("the shards open it again when they find it in their streams; remove that cause, and wait for it again"))
+		}
 		if b.GetBegun() {
 			return e.saying(m.Next("check whether its action, which had begun, has committed; another barrier needs another name"))
 		}

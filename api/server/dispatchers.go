@@ -196,7 +196,7 @@ func (s *Server) GetHistory(ctx context.Context, req *weirv1.GetHistoryRequest) 
 		return nil, err
 	}
 	id := fsm.DispatcherID(req.GetDispatcher())
-	resp := &weirv1.GetHistoryResponse{Header: header, Records: render.History(view, id, s.history.StopRequest)}
+	resp := &weirv1.GetHistoryResponse{Header: header, Records: render.History(view, id)}
 	row, ok := view.Dispatcher(id)
 	if ok {
 		resp.Dispatcher = s.dispatcherToProto(view, row)

@@ -151,8 +151,11 @@ const (
 	BarrierSaid_BARRIER_SAID_NOT_BEGUN BarrierSaid = 4
 	// From the writer: the outcome of the write is unknown.
 	BarrierSaid_BARRIER_SAID_UNKNOWN BarrierSaid = 5
-	// A shard has found its group's barrier in its own stream, and asks to open it. The report has a name, one pair and no key.
+	// A shard has found its group's barrier in its own stream, and asks to open it. The report has a name and one pair. If the
+	// store lacks the commit of the barrier's action, it also has the key of the newest barrier that the worker knows.
 	BarrierSaid_BARRIER_SAID_FOUND BarrierSaid = 6
+	// From the shard that runs a group's action: an earlier barrier of this name has committed it. This needs feature level 9.
+	BarrierSaid_BARRIER_SAID_ALREADY_COMMITTED BarrierSaid = 7
 )
 
 // Enum value maps for BarrierSaid.
@@ -165,15 +168,17 @@ var (
 		4: "BARRIER_SAID_NOT_BEGUN",
 		5: "BARRIER_SAID_UNKNOWN",
 		6: "BARRIER_SAID_FOUND",
+		7: "BARRIER_SAID_ALREADY_COMMITTED",
 	}
 	BarrierSaid_value = map[string]int32{
-		"BARRIER_SAID_UNSPECIFIED": 0,
-		"BARRIER_SAID_WAITING":     1,
-		"BARRIER_SAID_WRITTEN":     2,
-		"BARRIER_SAID_PASSED":      3,
-		"BARRIER_SAID_NOT_BEGUN":   4,
-		"BARRIER_SAID_UNKNOWN":     5,
-		"BARRIER_SAID_FOUND":       6,
+		"BARRIER_SAID_UNSPECIFIED":       0,
+		"BARRIER_SAID_WAITING":           1,
+		"BARRIER_SAID_WRITTEN":           2,
+		"BARRIER_SAID_PASSED":            3,
+		"BARRIER_SAID_NOT_BEGUN":         4,
+		"BARRIER_SAID_UNKNOWN":           5,
+		"BARRIER_SAID_FOUND":             6,
+		"BARRIER_SAID_ALREADY_COMMITTED": 7,
 	}
 )
 
@@ -1973,7 +1978,7 @@ type BarrierReport struct {
 	// With all: the hash of the changefeed's whole running set, including the trigger dispatcher and the exceptions.
 	SetHash uint64   `protobuf:"fixed64,5,opt,name=set_hash,json=setHash,proto3" json:"set_hash,omitempty"`
 	Except  []uint64 `protobuf:"varint,6,rep,packed,name=except,proto3" json:"except,omitempty"`
-	// For WRITTEN, NOT_BEGUN and UNKNOWN: the number of the write permission.
+	// For WRITTEN, NOT_BEGUN, UNKNOWN and ALREADY_COMMITTED: the number of the write permission.
 	Permission uint64 `protobuf:"varint,7,opt,name=permission,proto3" json:"permission,omitempty"`
 	// For the trigger dispatcher's WAITING: the position of its previous barrier, or else its start position.
 	Earlier *Position `protobuf:"bytes,8,opt,name=earlier,proto3" json:"earlier,omitempty"`
@@ -4028,7 +4033,7 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\x13REPORT_KIND_RUNNING\x10\x01\x12\x17\n" +
 	"\x13REPORT_KIND_STOPPED\x10\x02\x12\x1c\n" +
 	"\x18REPORT_KIND_START_FAILED\x10\x03\x12\x14\n" +
-	"\x10REPORT_KIND_WARM\x10\x04*\xc6\x01\n" +
+	"\x10REPORT_KIND_WARM\x10\x04*\xea\x01\n" +
 	"\vBarrierSaid\x12\x1c\n" +
 	"\x18BARRIER_SAID_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14BARRIER_SAID_WAITING\x10\x01\x12\x18\n" +
@@ -4036,7 +4041,8 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\x13BARRIER_SAID_PASSED\x10\x03\x12\x1a\n" +
 	"\x16BARRIER_SAID_NOT_BEGUN\x10\x04\x12\x18\n" +
 	"\x14BARRIER_SAID_UNKNOWN\x10\x05\x12\x16\n" +
-	"\x12BARRIER_SAID_FOUND\x10\x06*j\n" +
+	"\x12BARRIER_SAID_FOUND\x10\x06\x12\"\n" +
+	"\x1eBARRIER_SAID_ALREADY_COMMITTED\x10\a*j\n" +
 	"\tOrderKind\x12\x1a\n" +
 	"\x16ORDER_KIND_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10ORDER_KIND_START\x10\x01\x12\x13\n" +

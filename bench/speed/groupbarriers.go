@@ -71,7 +71,7 @@ func (w *weirCluster) arrivingWorker(count int, passed *atomic.Int64) func(conte
 				case <-ctx.Done():
 					return nil
 				case name := <-s.Barriers():
-					if err := s.Arrive(ctx, name, "1234567890"); err != nil {
+					if err := s.Arrive(ctx, name, func(context.Context) (string, error) { return "1234567890", nil }); err != nil {
 						return err
 					}
 					passed.Add(1)

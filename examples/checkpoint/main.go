@@ -23,7 +23,7 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	config := shards.Config{Group: "pipeline", Count: 8}
+	config := shards.Config{Group: "pipeline", Count: 8, BarrierCommitted: shardsql.Committed(db)}
 	config.OnBarrier = func(ctx context.Context, s *shards.Shard, b shards.Barrier) error {
 		return shardsql.Once(ctx, db, s, b, func(ctx context.Context, tx *sql.Tx) error { return publish(ctx, tx, b.Name, b.Arrivals) })
 	}
@@ -39,13 +39,12 @@ func work(ctx context.Context, db *sql.DB, s *shards.Shard) error {
 		s.Advance(p.offset) // the watermark is the lowest offset
 		select {
 		case name := <-s.Barriers(): // a client has requested it
-			if err = s.Arrive(ctx, name, p.value()); errors.Is(err, shards.ErrBarrierCanceled) {
+			if err = s.Arrive(ctx, name, p.value); errors.Is(err, shards.ErrBarrierCanceled) {
 				err = nil
 			}
 		case <-time.After(p.pause):
 			if err = shardsql.Do(ctx, db, s, p.step); err == nil && p.marker != "" { // the log has a barrier
-				err = s.Arrive(ctx, p.marker, p.value())
-				p.passMarker()
+				err = s.Arrive(ctx, p.marker, p.value)
 			}
 		}
 	}

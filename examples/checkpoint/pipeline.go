@@ -13,7 +13,8 @@ const (
 	idlePause = 200 * time.Millisecond
 
 	readOffset = "SELECT coalesce(max(pos), 0) FROM offsets WHERE partition = $1"
-	nextMarker = "SELECT pos, barrier FROM log WHERE pos > $1 AND pos <= $2 AND barrier <> '' ORDER BY pos LIMIT 1"
+	nextMarker = `SELECT pos, barrier FROM log WHERE pos > $1 AND pos <= $2 AND barrier <> ''
+		AND NOT EXISTS (SELECT FROM checkpoints WHERE name = barrier) ORDER BY pos LIMIT 1`
 	endOfBatch = "SELECT least(coalesce(max(pos), 0), $1) FROM log"
 	applyBatch = `WITH changes AS (
 			INSERT INTO applied SELECT pos, key, val FROM log WHERE pos > $3 AND pos <= $4 AND barrier = '' AND key % $2 = $1)
@@ -27,30 +28,31 @@ type partition struct {
 
 	offset int64         // the log is applied up to here
 	marker string        // the barrier that follows the offset, if any
-	passed int64         // the position of the last barrier that has completed
-	next   int64         // the position of marker
 	pause  time.Duration // until the next step
 }
 
-func (p *partition) value() string { return strconv.FormatInt(p.offset, 10) }
+func (p *partition) value(context.Context) (string, error) {
+	return strconv.FormatInt(p.offset, 10), nil
+}
 
 func (p *partition) load(ctx context.Context, tx *sql.Tx) error {
 	return tx.QueryRowContext(ctx, readOffset, p.number).Scan(&p.offset)
 }
 
-// step applies a batch, which ends before the next barrier. A transaction can be repeated, so it begins at the stored offset.
+// step applies a batch, which ends before the next barrier that has not been published. It takes both its start and that fact from the
+// database, because a transaction can be repeated, and a failover can lose commits.
 func (p *partition) step(ctx context.Context, tx *sql.Tx) error {
 	if err := p.load(ctx, tx); err != nil {
 		return err
 	}
-	var end int64
+	var end, next int64
 	if err := tx.QueryRowContext(ctx, endOfBatch, p.offset+batchSize).Scan(&end); err != nil {
 		return err
 	}
 	p.marker, p.pause = "", idlePause
-	switch err := tx.QueryRowContext(ctx, nextMarker, max(p.offset, p.passed), end).Scan(&p.next, &p.marker); {
+	switch err := tx.QueryRowContext(ctx, nextMarker, p.offset, end).Scan(&next, &p.marker); {
 	case err == nil:
-		end = p.next - 1
+		end, p.pause = next-1, 0
 	case !errors.Is(err, sql.ErrNoRows):
 		return err
 	}
@@ -61,9 +63,6 @@ func (p *partition) step(ctx context.Context, tx *sql.Tx) error {
 	p.offset, p.pause = end, 0
 	return err
 }
-
-// passMarker lets the next step continue beyond the barrier. Until that commits, a successor finds the barrier again.
-func (p *partition) passMarker() { p.passed, p.pause = p.next, 0 }
 
 // publish records what has been applied, with the offsets at which the partitions have stopped. The driver encodes those as JSON.
 func publish(ctx context.Context, tx *sql.Tx, name string, offsets any) error {

@@ -51,13 +51,13 @@ func buildSay(a *args) fsm.Command {
 }
 
 func (a *args) barrierReportKind() fsm.BarrierReportKind {
-	w := a.word("waiting, written, passed, not-begun or unknown")
-	for kind := fsm.BarrierReportWaiting; kind <= fsm.BarrierReportUnknown; kind++ {
+	w := a.word("waiting, written, passed, not-begun, unknown or already-committed")
+	for kind := fsm.BarrierReportWaiting; kind <= fsm.BarrierReportAlreadyCommitted; kind++ {
 		if w == kind.String() {
 			return kind
 		}
 	}
-	a.fail("%s: want waiting, written, passed, not-begun or unknown", w)
+	a.fail("%s: want waiting, written, passed, not-begun, unknown or already-committed", w)
 	return 0
 }
 

@@ -17,6 +17,10 @@ func buildCancelBarrier(a *args) fsm.Command {
 func buildFindBarrier(a *args) fsm.Command {
 	l := a.node()
 	r := fsm.BarrierReport{What: fsm.BarrierReportFound, Name: a.word("a barrier's name"), Pairs: a.pairs()}
+	if newest := a.number("uncommitted-at", 0, 64); newest > 0 {
+		group, _ := a.world.state.Group(a.text("group", ""))
+		r.Key = group.BarrierKey(newest)
+	}
 	return &fsm.ReportBarrier{Node: l.node, Incarnation: l.inc, Reports: []fsm.BarrierReport{r}}
 }
 

@@ -78,7 +78,7 @@ func TestErrorsNameFileLineAndExpectation(t *testing.T) {
 		"split d1\n":                                   `test.txt:1: want at=KEY,... or spans=START..END,... here`,
 		"split d1 spans=a-b\n":                         `test.txt:1: spans=a-b: want START..END`,
 		"merge d1,n2\n":                                `test.txt:1: n2: want a dispatcher, d1 or $NAME`,
-		"say n1 shouts\n":                              `test.txt:1: shouts: want waiting, written, passed, not-begun or unknown`,
+		"say n1 shouts\n":                              `test.txt:1: shouts: want waiting, written, passed, not-begun, unknown or already-committed`,
 		"say n1 waiting f rows@x\n":                    `test.txt:1: rows@x: want a barrier, ddl@TS or sync@TS`,
 		"say n1 waiting f ddl@1 all hash=1\n":          `test.txt:1: hash=1: want hash=wrong`,
 		"say n1 waiting f ddl@1 d1 rename=s.a\n":       `test.txt:1: rename=s.a: want FROM>TO`,

@@ -3,6 +3,7 @@ package scenario
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/weir-project/weir/fsm"
@@ -22,7 +23,7 @@ type verb struct {
 }
 
 // verbs returns the verb table.
-func verbs() []verb { return append(commandVerbs(), inspectionVerbs()...) }
+func verbs() []verb { return slices.Concat(commandVerbs(), workVerbs(), inspectionVerbs()) }
 
 func commandVerbs() []verb {
 	return []verb{
@@ -83,8 +84,14 @@ func commandVerbs() []verb {
 		{name: "remove-group", usage: "GROUP", build: buildRemoveGroup},
 		{name: "request-barrier", usage: "GROUP NAME [timeout=MILLISECONDS]", build: buildRequestBarrier},
 		{name: "cancel-barrier", usage: "GROUP NAME [force=true]", build: buildCancelBarrier},
-		{name: "find-barrier", usage: "NODE NAME PLACEMENT...", build: buildFindBarrier},
+		{name: "find-barrier", usage: "NODE NAME PLACEMENT... [uncommitted-at=N group=GROUP]", build: buildFindBarrier},
 		{name: "arrive", usage: "NODE GROUP NUMBER PLACEMENT... [values=TEXT,...]", build: buildArrive},
+	}
+}
+
+// workVerbs returns the commands that place dispatchers and report their progress.
+func workVerbs() []verb {
+	return []verb{
 		// Operators.
 		{name: "add", usage: "DISPATCHER NODE [epoch=EPOCH]", build: buildAdd},
 		{name: "move", usage: "DISPATCHER [from=NODE|*] to=NODE [epoch=EPOCH]", build: buildMove},
@@ -98,7 +105,7 @@ func commandVerbs() []verb {
 		{name: "pin", usage: "DISPATCHER NODE", build: buildPin},
 		{name: "unpin", usage: "DISPATCHER", build: buildUnpin},
 		// Barriers and watermarks.
-		{name: "say", usage: "NODE waiting|written|passed|not-begun|unknown CHANGEFEED ddl@TS|sync@TS " +
+		{name: "say", usage: "NODE waiting|written|passed|not-begun|unknown|already-committed CHANGEFEED ddl@TS|sync@TS " +
 			"(PLACEMENT...|all [except=DISPATCHER,...] [hash=wrong]) " +
 			"[run=RUN] [perm=PERMISSION] [earlier=POSITION] [SPEC]", build: buildSay},
 		{name: "decide", usage: "CHANGEFEED ddl@TS|sync@TS written|write-again|skip [run=RUN] [perm=PERMISSION]", build: buildDecide},

@@ -25,6 +25,10 @@ const (
 	onStream  = "stream"
 	onArrived = "arrived"
 	onAction  = "action"
+
+	onCommitted   = "committed"
+	onTransaction = "transaction"
+	onTransacted  = "transacted"
 )
 
 // hold stands for a reply that is withheld until the check sets another.

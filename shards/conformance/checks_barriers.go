@@ -24,6 +24,7 @@ func barrierChecks() []check {
 	return []check{
 		{"barrier", "Shards arrive with their values, and write nothing until the barrier has ended.", meets, checkBarrier},
 		{"barrier-found", "A shard opens a barrier that it finds in its stream, and the others go on until they find it.", meets, checkFound},
+		{"barrier-store", "The store decides whether a barrier in the stream has completed.", meets, checkStoreDecides},
 		{"barrier-action", "The action gets all values, and is repeated until it succeeds.", meets, checkAction},
 		{"barrier-held", "A held shard does no work, but can run the action.", meets, checkHeld},
 		{"barrier-cancel", "A handler learns that a barrier was canceled.", meets, checkCanceled},
@@ -164,6 +165,25 @@ func checkFound(t *trial) {
 	t.reply(onStream, "1", barrierName)
 	t.awaitArrival(other, "v1")
 	t.passBarrier(finder, other)
+}
+
+func checkStoreDecides(t *trial) {
+	passing, replaying := t.own("0"), t.own("1")
+	t.orderBarrier(barrierOrder(pass))
+	t.reply(onCommitted, "0", "yes")
+	t.reply(onStream, "0", barrierName)
+	t.awaitResult("completed")
+	t.reply(onStream, "1", barrierName)
+	t.await("report a barrier whose commit the store lacks, with the key of the newest barrier", func() bool {
+		return slices.ContainsFunc(t.barrierReports, func(r *weirv1.BarrierReport) bool {
+			isFound := r.GetWhat() == weirv1.BarrierSaid_BARRIER_SAID_FOUND && r.GetPairs()[0].GetEpoch() == replaying
+			return isFound && r.GetKey().GetAt().GetTs() == barrierOrder(pass).GetKey().GetAt().GetTs()
+		})
+	})
+	t.forbid("asked to open a barrier whose action has committed", func() bool {
+		r, _ := t.barrierReport(weirv1.BarrierSaid_BARRIER_SAID_FOUND, passing)
+		return r != nil
+	})
 }
 
 func checkAction(t *trial) {

@@ -63,6 +63,7 @@ func features() []feature {
 		{"warm-up", warmUpChecks()},
 		{"failsafe", failsafeChecks()},
 		{"barriers", barrierChecks()},
+		{"transactions", transactionChecks()},
 		{"router", routerChecks()},
 	}
 }

@@ -4,6 +4,7 @@ package conformance
 
 import (
 	"context"
+	"database/sql"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -17,7 +18,10 @@ import (
 	"syscall"
 	"time"
 
+	_ "modernc.org/sqlite"
+
 	"github.com/weir-project/weir/shards"
+	"github.com/weir-project/weir/shards/shardsql"
 )
 
 // goWorker is the worker of docs/reference/conformance.md on the package shards. Its fields are those of WEIR_CONFORMANCE.
@@ -27,7 +31,7 @@ type goWorker struct {
 	Weight                    uint32
 	Count                     int
 	Resizable, Probes, Router bool
-	Barriers                  bool
+	Barriers, Transactions    bool
 	ReportsReady              bool `json:"reports_ready"`
 	Lease                     int  `json:"lease_ms"`
 	MaxWrite                  int  `json:"max_write_ms"`
@@ -60,6 +64,10 @@ func runWorker() error {
 	}
 	if w.Barriers {
 		config.OnBarrier = w.act
+		config.BarrierCommitted = func(ctx context.Context, s *shards.Shard, _ string) (bool, error) {
+			reply, err := w.replyTo(ctx, "committed?shard="+s.Name())
+			return reply == "yes", err
+		}
 	}
 	if w.LagLimit > 0 {
 		config.Lag = shards.Lag{Measure: w.measure, Limit: ms(w.LagLimit)}
@@ -141,12 +149,31 @@ func (w *goWorker) meet(ctx context.Context, s *shards.Shard, found *string) {
 		return
 	}
 	result := "failed"
-	if err := s.Arrive(ctx, name, "v"+s.Name()); err == nil {
+	if err := s.Arrive(ctx, name, func(context.Context) (string, error) { return "v" + s.Name(), nil }); err == nil {
 		result = "completed"
 	} else if errors.Is(err, shards.ErrBarrierCanceled) {
 		result = "canceled"
 	}
 	_ = w.ask(lasting, "arrived?shard="+s.Name()+"&result="+result)
+}
+
+func (w *goWorker) transact(ctx context.Context, s *shards.Shard) {
+	open := func() *sql.DB {
+		db, _ := sql.Open("sqlite", ":memory:") // it fails only for an unknown driver
+		db.SetMaxOpenConns(1)
+		return db
+	}
+	err := shardsql.Do(ctx, open(), s, func(ctx context.Context, _ *sql.Tx) error {
+		switch reply, err := w.replyTo(ctx, "transaction?shard="+s.Name()); reply {
+		case "nest":
+			return shardsql.Do(ctx, open(), s, func(context.Context, *sql.Tx) error { return nil })
+		case "arrive":
+			return s.Arrive(ctx, "inside", nil)
+		default:
+			return err
+		}
+	})
+	_ = w.ask(ctx, "transacted?shard="+s.Name()+"&result="+map[bool]string{true: "committed", false: "failed"}[err == nil])
 }
 
 func (w *goWorker) ask(ctx context.Context, path string) error {
@@ -191,6 +218,9 @@ func (w *goWorker) handle(ctx context.Context, s *shards.Shard) error {
 		return err
 	}
 	s.Ready()
+	if w.Transactions {
+		go w.transact(ctx, s)
+	}
 	var found string
 	// Once it is canceled, it makes 5 more writes, or 50 more checks that fail.
 	for left := 50; left > 0; time.Sleep(20 * time.Millisecond) {

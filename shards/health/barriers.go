@@ -222,10 +222,14 @@ func (e *Evaluator) timedOutBarrier(b fsm.Barrier) []problem {
 	if !timedOut || e.meta.TimeMS-b.EndedMS >= timedOutMS {
 		return nil
 	}
+	next := "Check that every handler arrives at barriers, or allow a longer deadline."
+	if !b.Requested() {
+		next = "Check that every shard reaches it in its stream, or raise barrier_deadline_ms. The shards open it again without a request."
+	}
 	return []problem{{Finding{
 		Reason: ReasonBarrierTimedOut, SinceMS: b.EndedMS, Summary: fmt.Sprintf("Barrier %s of group %s was canceled.", b.Name, e.group.Name),
 		Cause: advice.Sentence(b.CancelCause()), Detail: fmt.Sprintf("barrier %s was canceled: %s", b.Name, b.CancelCause()),
-		NextStep: "Check that every handler arrives at barriers, or allow a longer deadline. This report ends with the next barrier.",
+		NextStep: next + " This report ends with the next barrier.",
 		Command:  "weir group barriers " + e.group.Name,
 	}, neverByAge}}
 }

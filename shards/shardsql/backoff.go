@@ -12,6 +12,7 @@ import (
 type backoff struct {
 	timers       clock.Timers
 	limit, delay time.Duration
+	running      clock.Timer // from the start of waitOrWake until it ends other than by a barrier
 }
 
 // next returns a random part of the delay, so that shards that started or failed together drift apart.
@@ -23,15 +24,21 @@ func (b *backoff) next() time.Duration {
 func (b *backoff) wait(ctx context.Context) error { return clock.Sleep(ctx, b.timers, b.next()) }
 
 func (b *backoff) waitOrWake(ctx context.Context, woken, barrier <-chan struct{}) {
-	timer := b.timers.NewTimer(b.next())
-	defer timer.Stop()
+	if b.running == nil {
+		b.running = b.timers.NewTimer(b.next())
+	}
 	select {
-	case <-timer.C():
+	case <-b.running.C():
 	case <-woken:
 		b.reset() // a query may hold the new work back until an older transaction has ended
 	case <-barrier:
+		return
 	case <-ctx.Done():
 	}
+	b.running.Stop()
+	b.running = nil
 }
+
+func (b *backoff) isInterrupted() bool { return b.running != nil }
 
 func (b *backoff) reset() { b.delay = 0 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"strconv"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -93,4 +94,75 @@ func TestAPollBesideAHandlerThatArrivesIsRefused(t *testing.T) {
 	})
 	require.ErrorContains(t, <-results, "NoArrival")
 	require.ErrorIs(t, <-results, sql.ErrNoRows)
+}
+
+func TestAValueIsReadAfterTheOpenTransactionsHaveEnded(t *testing.T) {
+	db, cluster := openTallies(t), shardstest.New(t)
+	cluster.Start(shards.Config{Group: "g", Count: 1}, func(ctx context.Context, s *shards.Shard) error {
+		began := make(chan struct{})
+		go func() {
+			assert.NoError(t, shardsql.Do(ctx, db, s, func(ctx context.Context, tx *sql.Tx) error {
+				close(began)
+				time.Sleep(200 * time.Millisecond)
+				_, err := tx.ExecContext(ctx, "INSERT INTO tallies VALUES ('')")
+				return err
+			}))
+		}()
+		<-began
+		err := s.Arrive(ctx, "b", func(ctx context.Context) (n string, err error) {
+			err = db.QueryRowContext(ctx, "SELECT count(*) FROM tallies").Scan(&n)
+			return n, err
+		})
+		if err == nil {
+			<-ctx.Done()
+		}
+		return err
+	})
+	cluster.Owner("g", "0")
+	b, err := cluster.Client().WaitBarrier(t.Context(), "g", "b")
+	require.NoError(t, err)
+	require.Equal(t, "1", b.GetArrivals()[0].GetValue())
+}
+
+func TestABarrierNeitherEndsNorResetsTheWaitOfAPoll(t *testing.T) {
+	db, cluster := openTallies(t), shardstest.New(t)
+	var polls atomic.Int32
+	cluster.Start(shards.Config{Group: "g", Count: 1}, func(ctx context.Context, s *shards.Shard) error {
+		return shardsql.Poll(ctx, db, s, func(context.Context, *sql.Tx) (int, error) {
+			polls.Add(1)
+			return 0, nil
+		}, shardsql.PollInterval(time.Hour))
+	})
+	cluster.Owner("g", "0")
+	for i := range 30 {
+		_, err := cluster.Client().RequestBarrier(t.Context(), "g", fmt.Sprint(i))
+		require.NoError(t, err)
+		time.Sleep(10 * time.Millisecond)
+	}
+	require.Less(t, polls.Load(), int32(20), "the waits double, so these would take an hour")
+}
+
+func TestAdvanceInsideATransactionTakesEffectAtItsCommit(t *testing.T) {
+	db, other, cluster, owned := openTallies(t), openTallies(t), shardstest.New(t), make(chan *shards.Shard, 1)
+	cluster.Start(shards.Config{Group: "g", Count: 1}, func(ctx context.Context, s *shards.Shard) error {
+		owned <- s
+		<-ctx.Done()
+		return nil
+	})
+	s := <-owned
+	advance := func(number int64, result error) func(context.Context, *sql.Tx) error {
+		return func(context.Context, *sql.Tx) error {
+			s.Advance(number)
+			return result
+		}
+	}
+	require.ErrorIs(t, shardsql.Do(t.Context(), db, s, advance(90, sql.ErrNoRows)), sql.ErrNoRows)
+	require.ErrorIs(t, shardsql.Do(t.Context(), db, s, func(ctx context.Context, _ *sql.Tx) error {
+		assert.NoError(t, shardsql.Do(ctx, other, s, advance(80, nil)))
+		return sql.ErrNoRows
+	}), sql.ErrNoRows)
+	require.NoError(t, shardsql.Do(t.Context(), db, s, advance(7, nil)))
+	watermark, err := cluster.Client().WaitWatermark(t.Context(), "g", 1)
+	require.NoError(t, err)
+	require.EqualValues(t, 7, watermark)
 }

@@ -32,6 +32,7 @@ type call struct {
 	link       link
 	supervisor *supervisor
 	last       attempt
+	advances   worker.Advances
 }
 
 // attempt holds the facts that decide, together with its error, whether a failed attempt is retried.
@@ -68,15 +69,16 @@ func elapsedAt(shard *worker.Shard, t time.Time) time.Duration {
 }
 
 // between runs a transaction between the shard's barriers. One that only reads need not wait for them.
-func (c *call) between(ctx context.Context, transact func() error) (err error) {
+func (c *call) between(ctx context.Context, transact func(context.Context) error) (err error) {
 	if c.mode.ReadOnly {
-		return transact()
+		return transact(ctx)
 	}
-	if err := c.shard.BeginWrite(ctx); err != nil {
+	writer, err := c.shard.BeginWrite(ctx)
+	if err != nil {
 		return err
 	}
-	defer func() { c.shard.EndWrite(!errors.Is(err, ErrCommitUnknown)) }()
-	return transact()
+	defer func() { writer.End(!errors.Is(err, ErrCommitUnknown)) }()
+	return transact(writer.Context(ctx))
 }
 
 func (c *call) run(ctx context.Context, work func() error) error {
@@ -203,8 +205,9 @@ func (c *call) fenced(t transaction) error {
 }
 
 func (c *call) guarded(guard sqlfence.Guard, t transaction) error {
-	committing := false
+	committing, committed := false, false
 	defer func() { // also if the function panics
+		c.advances.End(committed)
 		if !committing {
 			err := guard.Rollback(&c.supervisor.endless)
 			c.last.lostConnection = err != nil && !errors.Is(err, sql.ErrTxDone)
@@ -215,7 +218,11 @@ func (c *call) guarded(guard sqlfence.Guard, t transaction) error {
 	}
 	began := clock.Wall()
 	c.last.called = true
+	if !c.mode.ReadOnly {
+		c.advances.Collect(c.shard)
+	}
 	err := c.supervisor.callFunction(t)
+	c.advances.StopCollecting()
 	c.last.took = clock.Wall().Sub(began)
 	if err != nil {
 		return err
@@ -230,6 +237,7 @@ func (c *call) guarded(guard sqlfence.Guard, t transaction) error {
 	if err := guard.Commit(&c.supervisor.endless); err != nil {
 		return err
 	}
+	committed = true
 	c.claim.outage.end()
 	c.claim.rollbacks.end()
 	c.shard.NoteProgress()

@@ -178,3 +178,6 @@ func (*job[T]) reset() {}
 func (j *job[T]) waitOrWake(ctx context.Context, _, barrier <-chan struct{}) {
 	(*worker.Shard)(j.shard).Sleep(ctx, j.sleep, barrier)
 }
+
+// isInterrupted lets the step decide anew how long to sleep.
+func (*job[T]) isInterrupted() bool { return false }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"sync/atomic"
 
 	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/internal/sqlfence"
@@ -47,4 +48,20 @@ func (p *Pool[T]) Once(ctx context.Context, s *shards.Shard, b shards.Barrier, f
 		}
 		return fn(ctx, tx)
 	})
+}
+
+// Committed returns the function for [shards.Config.BarrierCommitted], which looks for the record of [Once]. Pass it the same database.
+func Committed(db *sql.DB) func(ctx context.Context, s *shards.Shard, name string) (bool, error) {
+	return standardPool(db).Committed
+}
+
+// Committed is the result of the function [Committed] for the pool's database.
+func (p *Pool[T]) Committed(ctx context.Context, s *shards.Shard, name string) (bool, error) {
+	var found atomic.Bool // the function may outlast a call that has run out of time
+	err := newCall(p.db, s, nil).onConnection(ctx, func(ctx context.Context, owner *sqlfence.Owner, conn *sql.Conn) error {
+		hasRecord, err := owner.HasRecord(ctx, conn, name)
+		found.Store(hasRecord)
+		return err
+	})
+	return err == nil && found.Load(), err
 }

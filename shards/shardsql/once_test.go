@@ -39,7 +39,10 @@ func TestOnceCommitsOnceForEachName(t *testing.T) {
 		fail := func(context.Context, *sql.Tx) error { return failure }
 		require.ErrorIs(t, shardsql.Once(r.attemptOf(owned[0], "e"), r.db, owned[0], shards.Barrier{Name: "e"}, fail), failure)
 		for i, name := range []string{"e", "E", "é", `'\ ${group} %s`} {
-			for _, s := range owned {
+			for j, s := range owned {
+				committed, err := shardsql.Committed(r.db)(t.Context(), s, name)
+				require.NoError(t, err)
+				require.Equal(t, j > 0, committed, name)
 				require.NoError(t, writeOnce(r.attemptOf(s, name), r.db, s, name))
 				require.Equal(t, i+1, r.writes(), name)
 			}
@@ -139,6 +142,7 @@ func TestOncePassesTheGateOfARepeatedAction(t *testing.T) {
 	each(t, []target{sqliteFile}, func(t *testing.T, r *rig) {
 		config := r.Config(shards.Config{Group: "g", Count: 1, Logger: hclog.NewNullLogger()})
 		attempts := 0
+		config.BarrierCommitted = shardsql.Committed(r.db)
 		config.OnBarrier = func(ctx context.Context, s *shards.Shard, b shards.Barrier) error {
 			refusal := shardsql.Tx(ctx, r.db, s, func(tx *sql.Tx) error { return insert(tx, s) })
 			assert.Contains(t, fmt.Sprint(refusal), "BARRIER_ACTION_UNRECORDED")
@@ -152,7 +156,7 @@ func TestOncePassesTheGateOfARepeatedAction(t *testing.T) {
 		defer stop()
 		require.NoError(t, shards.Run(ctx, config, func(ctx context.Context, s *shards.Shard) error {
 			defer stop()
-			assert.NoError(t, s.Arrive(ctx, "b", ""))
+			assert.NoError(t, s.Arrive(ctx, "b", nil))
 			return nil
 		}))
 		require.Equal(t, 2, attempts)

@@ -13,6 +13,8 @@ type stepFunc func(context.Context) (busy bool, err error)
 // pacer waits after a step that has found nothing.
 type pacer interface {
 	waitOrWake(ctx context.Context, woken, barrier <-chan struct{})
+	// isInterrupted reports whether a barrier has ended the last wait, whose rest the next one then covers.
+	isInterrupted() bool
 	// reset follows a step that has found work.
 	reset()
 }
@@ -33,7 +35,6 @@ func (p *Pool[T]) repeat(ctx context.Context, s *shards.Shard, options []Option,
 		if err := shard.ArriveByPolls(); err != nil {
 			return err
 		}
-		step = p.arriveOr(s, options, step)
 	}
 	defer shard.BeginLoop()()
 	// The buffer keeps a signal that arrives during a transaction, whose snapshot may lack the new work.
@@ -43,7 +44,17 @@ func (p *Pool[T]) repeat(ctx context.Context, s *shards.Shard, options []Option,
 		defer unsubscribe()
 	}
 	for ctx.Err() == nil {
-		busy, err := step(ctx)
+		var asked, busy bool
+		var changed <-chan struct{}
+		var err error
+		if !config.noArrival {
+			asked, changed = shard.Asked()
+		}
+		if asked {
+			err = p.arrive(ctx, s, options)
+		} else if !idle.isInterrupted() {
+			busy, err = step(ctx)
+		}
 		switch {
 		case err != nil && errors.Is(err, ctx.Err()) && !errors.Is(err, ErrCommitUnknown):
 		case err != nil:
@@ -51,28 +62,17 @@ func (p *Pool[T]) repeat(ctx context.Context, s *shards.Shard, options []Option,
 			return err
 		case busy:
 			idle.reset()
-		case config.noArrival:
-			idle.waitOrWake(ctx, woken, nil)
-		default:
-			if asked, changed := shard.Asked(); !asked {
-				idle.waitOrWake(ctx, woken, changed)
-			}
+		case !asked:
+			idle.waitOrWake(ctx, woken, changed)
 		}
 	}
 	return nil
 }
 
-// arriveOr returns a step that arrives instead of working while a barrier waits for the shard. It claims the shard first, or a paused
-// predecessor could still commit during the action.
-func (p *Pool[T]) arriveOr(s *shards.Shard, options []Option, step stepFunc) stepFunc {
-	shard := (*worker.Shard)(s)
-	return func(ctx context.Context) (bool, error) {
-		if asked, _ := shard.Asked(); !asked {
-			return step(ctx)
-		}
-		if err := p.Claim(ctx, s, options...); err != nil {
-			return false, err
-		}
-		return true, shard.ArriveIfAsked()
+// arrive claims the shard first, or a paused predecessor could still commit during the action.
+func (p *Pool[T]) arrive(ctx context.Context, s *shards.Shard, options []Option) error {
+	if err := p.Claim(ctx, s, options...); err != nil {
+		return err
 	}
+	return (*worker.Shard)(s).ArriveIfAsked()
 }

@@ -26,7 +26,7 @@ func (p *Pool[T]) Do(ctx context.Context, s *shards.Shard, fn func(context.Conte
 
 func (p *Pool[T]) do(ctx context.Context, s *shards.Shard, l label, options []Option, fn func(context.Context, T) error) error {
 	c := newCall(p.db, s, options)
-	return c.between(ctx, func() error { return p.transact(ctx, c, l, fn) })
+	return c.between(ctx, func(ctx context.Context) error { return p.transact(ctx, c, l, fn) })
 }
 
 // transact runs a transaction without regard to barriers.
@@ -83,7 +83,7 @@ func (p *Pool[T]) Claim(ctx context.Context, s *shards.Shard, options ...Option)
 // context that a planned stop does not cancel, because database/sql rolls back as soon as that context ends.
 func (p *Pool[T]) Commit(ctx context.Context, s *shards.Shard, tx T, fn func(context.Context, T) error, options ...Option) error {
 	c, t, admitted := newCall(p.db, s, options), p.bind(tx, nil, fn), false
-	err := c.between(ctx, func() error {
+	err := c.between(ctx, func(ctx context.Context) error {
 		admitted = true
 		return label{kind: "do"}.trace(ctx, c.shard, func(ctx context.Context) error { return p.commit(ctx, c, t) })
 	})

@@ -171,7 +171,7 @@ func describeGroupOrNodeRequest(command fsm.Command) *event {
 		return aboutGroup(c.Name, "began a resize to "+plural(int(c.Count), "shard"))
 	case *fsm.PauseGroup:
 		e := aboutGroup(c.Name, "was paused")
-		e.Reason = fsm.GroupPaused.String() // see StopRequest
+		e.Reason = fsm.GroupPaused.String()
 		return e
 	case *fsm.ResumeGroup:
 		return describeResume(c)

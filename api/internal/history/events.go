@@ -72,19 +72,6 @@ func (r *Recorder) Events(
 	return resp, "", nil
 }
 
-// eventsOfEntry returns the stored events that a log entry has caused.
-func (r *Recorder) eventsOfEntry(index uint64) (events []*event) {
-	for _, candidate := range r.store.snapshot()[eventStream].records {
-		if candidate.id>>32 != index<<32>>32 { // see eventRecord
-			continue
-		}
-		if e := (&event{}); proto.Unmarshal(candidate.payload, e) == nil && e.GetIndex() == index {
-			events = append(events, e)
-		}
-	}
-	return events
-}
-
 func matches(req *weirv1.ListEventsRequest, e *event) bool {
 	is := func(wanted, value string) bool { return wanted == "" || wanted == value }
 	return is(req.GetChangefeed(), e.GetChangefeed()) && is(req.GetGroup(), e.GetGroup()) && is(req.GetNode(), e.GetNode()) &&

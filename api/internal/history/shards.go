@@ -65,20 +65,3 @@ func describeResume(c *fsm.ResumeGroup) *event {
 		return aboutGroup(c.Name, "was resumed")
 	}
 }
-
-// StopRequest returns whether a log entry has paused a group or parked some of its shards. The state no longer knows that once they
-// have been resumed. It returns 0 unless exactly one of the two is recorded.
-func (r *Recorder) StopRequest(group string, index uint64) (cause fsm.StopCause) {
-	causes := map[string]fsm.StopCause{fsm.GroupPaused.String(): fsm.StopPause, fsm.ShardParked.String(): fsm.StopPark}
-	for _, e := range r.eventsOfEntry(index) {
-		found := causes[e.GetReason()]
-		if found == 0 || e.GetKind() != kindRequest || e.GetGroup() != group || e.GetSeverity() != 0 {
-			continue
-		}
-		if cause != 0 && cause != found {
-			return 0
-		}
-		cause = found
-	}
-	return cause
-}

@@ -39,10 +39,8 @@ func TestRequestsForShardsAreSentences(t *testing.T) {
 	r.apply(&fsm.CreateGroup{Name: "g", Shards: []string{"acme", "beta"}})
 	r.apply(&fsm.ChangeShards{Group: "g", Add: []string{"core", "dune"}, Remove: []string{"beta"}})
 	r.apply(&fsm.ChangeShards{Group: "g", Park: []string{"acme"}})
-	parkedAt := r.AppliedIndex()
 	r.apply(&fsm.ResumeGroup{Name: "g", Shards: []string{"acme"}})
 	r.apply(&fsm.PauseGroup{Name: "g"})
-	pausedAt := r.AppliedIndex()
 	r.apply(&fsm.ResumeGroup{Name: "g"})
 	var summaries []string
 	for _, e := range r.events(kindRequest) {
@@ -52,10 +50,6 @@ func TestRequestsForShardsAreSentences(t *testing.T) {
 		"Group g added shards core, dune, and dropped shard beta.", "Group g parked shard acme.", "Group g resumed shard acme.",
 		"Group g was paused.", "Group g was resumed.",
 	}, summaries[len(summaries)-5:])
-	require.Equal(t, fsm.StopPark, r.StopRequest("g", parkedAt))
-	require.Equal(t, fsm.StopPause, r.StopRequest("g", pausedAt))
-	require.Zero(t, r.StopRequest("g", pausedAt+1))
-	require.Zero(t, r.StopRequest("other", pausedAt))
 }
 
 func TestAnEventKeepsABoundedListOfShards(t *testing.T) {

@@ -9,11 +9,8 @@ import (
 	"github.com/weir-project/weir/leader/scheduler"
 )
 
-// StopRequests returns whether a log entry has paused a group or parked its shards, or 0 if that is unknown.
-type StopRequests func(group string, index uint64) fsm.StopCause
-
 // History renders the ended placements of a dispatcher, oldest first.
-func History(view *fsm.View, id fsm.DispatcherID, requests StopRequests) (records []*weirv1.PlacementRecord) {
+func History(view *fsm.View, id fsm.DispatcherID) (records []*weirv1.PlacementRecord) {
 	var starts map[fsm.Epoch]uint64
 	for r := range view.History(id) {
 		if r.Group != 0 { // as in Dispatcher
@@ -21,7 +18,7 @@ func History(view *fsm.View, id fsm.DispatcherID, requests StopRequests) (record
 		}
 		out := &weirv1.PlacementRecord{
 			Seq: r.Seq, Epoch: uint64(r.Epoch), Node: string(r.Node), Incarnation: uint64(r.Incarnation), HasRun: r.HasRun,
-			PlacedAt: r.PlacedAt, EndedAt: r.EndedAt, EndedMs: r.EndedMS, WallMs: r.WallMS, Reason: r.Reason, Detail: whyEnded(view, &r, requests),
+			PlacedAt: r.PlacedAt, EndedAt: r.EndedAt, EndedMs: r.EndedMS, WallMs: r.WallMS, Reason: r.Reason, Detail: whyEnded(view, &r),
 			Position: nodewire.FromPosition(r.Position), EpochText: tokenText(r.Epoch), IncarnationText: tokenText(r.Incarnation),
 		}
 		switch {
@@ -56,11 +53,11 @@ func startTimes(view *fsm.View, id fsm.DispatcherID, from uint64) map[fsm.Epoch]
 }
 
 // whyEnded describes the end of a placement. The state has its own text for an end that no node has reported, in the words of replication.
-func whyEnded(view *fsm.View, r *fsm.PlacementRecord, requests StopRequests) string {
+func whyEnded(view *fsm.View, r *fsm.PlacementRecord) string {
 	if r.Node.IsWorker() {
 		switch r.Reason {
 		case fsm.EndedByOperator:
-			return ValidText(whyStopped(view, r, requests))
+			return ValidText(whyStopped(view, r))
 		case fsm.EndedByExpiry:
 			return "the worker was lost: its lease expired"
 		case fsm.EndedByExit:
@@ -73,12 +70,12 @@ func whyEnded(view *fsm.View, r *fsm.PlacementRecord, requests StopRequests) str
 }
 
 // whyStopped describes the ordered stop of a shard. The record has only the kind of its operator, which may have been evicted.
-func whyStopped(view *fsm.View, r *fsm.PlacementRecord, requests StopRequests) string {
+func whyStopped(view *fsm.View, r *fsm.PlacementRecord) string {
 	op, _ := view.Operator(r.Operator)
 	by := requester(op.By)
 	switch r.OperatorKind {
 	case fsm.OpStop:
-		return describeStop(stopCause(view, &op, requests)) + by
+		return describeStop(r.Cause) + by
 	case fsm.OpRemove:
 		return "it was dropped" + by
 	case fsm.OpSplit, fsm.OpMerge:
@@ -96,24 +93,15 @@ func whyStopped(view *fsm.View, r *fsm.PlacementRecord, requests StopRequests) s
 	}
 }
 
-// stopCause finds out whether a stop was due to a pause or to parking. The operator does not say.
-func stopCause(view *fsm.View, op *fsm.Operator, requests StopRequests) fsm.StopCause {
-	row, _ := view.Dispatcher(op.Dispatcher)
-	shard, _ := view.Table(row.Table)
-	switch group, _ := view.ChangefeedByID(shard.Changefeed); {
-	case op.ID == 0:
-		return 0
-	case shard.Parked.At == op.Since:
-		return fsm.StopPark
-	case group.StatusAt == op.Since && group.Status == fsm.ChangefeedIsPaused:
-		return fsm.StopPause
-	default:
-		return requests(op.Changefeed, op.Since)
-	}
-}
-
 func describeStop(cause fsm.StopCause) string {
-	return cmp.Or(map[fsm.StopCause]string{fsm.StopPause: "the group was paused", fsm.StopPark: "it was parked"}[cause], "it was paused or parked")
+	return map[fsm.StopCause]string{
+		0:                    "it was paused or parked", // below feature level 9
+		fsm.StopMove:         "it was stopped to cancel a barrier's action",
+		fsm.StopPause:        "the group was paused",
+		fsm.StopPark:         "it was parked",
+		fsm.StopShardRemoved: "it was dropped",
+		fsm.StopGroupRemoved: "the group was removed",
+	}[cause]
 }
 
 func requester(by string) string {

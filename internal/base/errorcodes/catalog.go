@@ -55,11 +55,14 @@ var catalog = []section{
 		{"BARRIER_OPEN", "The group has another barrier open.", "Wait for that one, or cancel it."},
 		{
 			"BARRIER_UNSUPPORTED", "The group has no shards or too many, one of its workers knows no barriers, or none has its action.",
-			"See the [limits of barriers](shards/barriers.md#limits).",
+			"See the [limits of barriers](shards/barriers.md#limits). For a barrier in a stream, set `Config.BarrierCommitted`.",
 		},
 		{"BARRIER_BEGUN", "The barrier's action has begun, and may commit.", "Wait for it, or cancel it with `--force`."},
 		{"BARRIER_COMPLETED", "The barrier has completed, so it cannot be canceled.", "Nothing needs to be done."},
-		{"BARRIER_CANCELED", "The barrier has ended without completing.", "See why with `weir group barriers`, and request it again."},
+		{
+			"BARRIER_CANCELED", "The barrier has ended without completing.",
+			"See why with `weir group barriers`. Request it again, unless it is in a stream.",
+		},
 		{
 			"BARRIER_VALUES_UNAVAILABLE", "The barrier has completed, but its values are no longer kept, or the caller may not see them.",
 			"Request a barrier with a new name, or use an operator's certificate.",

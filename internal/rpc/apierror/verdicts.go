@@ -82,7 +82,7 @@ func Classify(v fsm.Verdict) (codes.Code, outcome.Class) {
 func reasonCode(r fsm.Reason) codes.Code {
 	switch r {
 	case fsm.Accepted, fsm.ReportCounted, fsm.ReportInert, fsm.BarrierPass, fsm.BarrierRetry, fsm.BarrierForget,
-		fsm.BarrierUnwritten, fsm.EarlierEventOpen, fsm.SpecMismatch, fsm.SetMismatch, fsm.BarrierCanceled: // never the rejection of a command
+		fsm.BarrierUnwritten, fsm.EarlierEventOpen, fsm.SpecMismatch, fsm.SetMismatch: // never the rejection of a command
 		return codes.OK
 	case fsm.OperatorExists, fsm.AlreadyOwned, fsm.ChangefeedExists, fsm.TableExists, fsm.NodeLive,
 		fsm.AlreadyBootstrapped, fsm.RequestIDReused, fsm.ServerExists, fsm.GroupExists:
@@ -107,7 +107,8 @@ func reasonCode(r fsm.Reason) codes.Code {
 		fsm.NotUndecided, fsm.ExitTooRecent, fsm.GenerationNotNew, fsm.OldNodesMayWrite, fsm.RewindAcrossDDL, fsm.ServerRemoved,
 		fsm.RevocationUnsafe, fsm.DispatcherPinned, fsm.LabelsMissing, fsm.GroupPaused, fsm.GroupRemoving, fsm.ShardParked,
 		fsm.ShardDispatcher, fsm.NodeNotEligible, fsm.ResizeUnsupported, fsm.ResizeTooLarge, fsm.GroupResized, fsm.GroupResizing,
-		fsm.GroupProtected, fsm.BarrierOpen, fsm.BarrierUnsupported, fsm.BarrierBegun, fsm.BarrierCompleted, fsm.ShardFailing, fsm.ShardUnowned:
+		fsm.GroupProtected, fsm.BarrierOpen, fsm.BarrierUnsupported, fsm.BarrierBegun, fsm.BarrierCompleted, fsm.BarrierCanceled,
+		fsm.ShardFailing, fsm.ShardUnowned:
 		return codes.FailedPrecondition
 	default:
 		return codes.Internal

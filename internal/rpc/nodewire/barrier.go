@@ -96,7 +96,7 @@ func toBarrierReport(r *weirv1.BarrierReport) (fsm.BarrierReport, error) {
 	if err != nil {
 		return fsm.BarrierReport{}, err
 	}
-	if r.GetWhat() <= weirv1.BarrierSaid_BARRIER_SAID_UNSPECIFIED || r.GetWhat() > weirv1.BarrierSaid_BARRIER_SAID_FOUND {
+	if r.GetWhat() <= weirv1.BarrierSaid_BARRIER_SAID_UNSPECIFIED || r.GetWhat() > weirv1.BarrierSaid_BARRIER_SAID_ALREADY_COMMITTED {
 		return fsm.BarrierReport{}, fmt.Errorf("unknown barrier report kind %d", r.GetWhat())
 	}
 	if values := len(r.GetValues()); values > 0 && values != len(r.GetPairs()) {

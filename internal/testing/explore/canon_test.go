@@ -75,7 +75,7 @@ func TestEveryFieldOfEveryRowIsDecidedOn(t *testing.T) {
 			"Moved": taken, "Aborting": taken, "AbortResult": shown, "Drop": taken,
 			"By": shown, "Since": when, "SinceMS": when, "DeadlineMS": when, "StuckAt": taken, "Spans": taken, "Targets": taken,
 			"Sources": taken, "Made": shown, "Result": shown, "Reason": shown, "Detail": shown, "Ended": when, "EndedMS": when,
-			"ReplacedBy": shown, "Count": taken, "Children": taken,
+			"ReplacedBy": shown, "Count": taken, "Children": taken, "Cause": shown,
 		}},
 		{fsm.Barrier{}, map[string]string{
 			"Key": taken, "Spec": constant, "Status": taken, "Result": taken, "TriggerSaid": taken, "Permission": number,

@@ -245,9 +245,5 @@ func (o *owner) step(ctx context.Context, tx *sql.Tx, passed event) (marker even
 }
 
 func (o *owner) arrive(ctx context.Context, name string) error {
-	value, err := o.value(ctx, o.shard)
-	if err != nil {
-		return err
-	}
-	return o.shard.Arrive(ctx, name, value)
+	return o.shard.Arrive(ctx, name, func(ctx context.Context) (string, error) { return o.value(ctx, o.shard) })
 }

@@ -51,7 +51,7 @@ func (a *app) run(ctx context.Context) error {
 	}
 	config := shards.Config{Group: "jobs", Name: a.name, Lease: 2 * time.Second, Resizable: a.has("resizable"), ArrivalValue: a.value}
 	if a.has("action") {
-		config.OnBarrier = a.act
+		config.OnBarrier, config.BarrierCommitted = a.act, shardsql.Committed(a.db)
 	}
 	if a.has("deadline") {
 		config.ProgressDeadline = 4 * time.Second

@@ -218,7 +218,8 @@ class Owner:
         return marker
 
     async def arrive(self, name: str) -> None:
-        await result((self.shard.arrive_async if TASKS else self.shard.arrive)(name, await value(self.shard)))
+        arrive = self.shard.arrive_async if TASKS else self.shard.arrive
+        await result(arrive(name, lambda: finish(value)(self.shard)))
 
 
 async def handle(shard: weir.Shard) -> None:
@@ -239,6 +240,7 @@ if __name__ == "__main__":
     weir.run(weir.Config(
         "jobs", name=NAME, lease=2, resizable="resizable" in FEATURES, arrival_value=finish(value),
         on_barrier=finish(act) if "action" in FEATURES else None,
+        barrier_committed=db.committed if "action" in FEATURES else None,
         progress_deadline=4 if "deadline" in FEATURES else None,
         lag=weir.Lag(measure_lags, limit=5) if "lag" in FEATURES else None,
     ), finish(handle))

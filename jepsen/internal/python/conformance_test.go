@@ -41,9 +41,9 @@ func conformanceWorker(style string) []string {
 
 // The nightly run has all checks for both styles.
 func TestBothStylesOfThePackageConform(t *testing.T) {
-	require.Empty(t, problemsOf(t, conformanceWorker("threads"), "--features", "handlers,lag,tls,barriers"))
+	require.Empty(t, problemsOf(t, conformanceWorker("threads"), "--features", "handlers,lag,tls,barriers,transactions"))
 	// The styles differ only in how the application's functions are called.
-	const calls = "stop,lapse,shutdown,handler-panic,hung,slow-confirm,lag,lag-hang,barrier-action,barrier-stop"
+	const calls = "stop,lapse,shutdown,handler-panic,hung,slow-confirm,lag,lag-hang,barrier-action,barrier-store,barrier-stop"
 	require.Empty(t, problemsOf(t, conformanceWorker("asyncio"), "--only", calls))
 }
 

@@ -159,6 +159,9 @@ BUGS = {
 
     "barrier": (AT_BARRIER, never("arrival", "meeting.is_open or self.action")),
     "barrier-found": ("has not found", always("barriers", "notice.action == pb.BARRIER_ACTION_ARRIVE")),
+    "barrier-store": ("whose commit the store lacks", never("barriers", "self.is_uncommitted")),
+    "gate-nested": ("callback transacted", ("gate", "self.is_closed and not self.has_caller()", "self.is_closed")),
+    "gate-arrive": ("callback transacted", never("arrival", "self.gate.has_caller()")),
     "barrier-action": ("has failed as written", always("action", "self._has_succeeded and call.error is None")),
     "barrier-held": (AT_BARRIER, never("runner", "self._participant.hold()")),
     "barrier-cancel": ('instead of "canceled"', never("barriers", "order.action == pb.BARRIER_ACTION_CANCEL")),

@@ -3,6 +3,7 @@
 import asyncio
 import json
 import os
+import sqlite3
 import sys
 import threading
 import time
@@ -11,10 +12,12 @@ from http.client import HTTPConnection
 from urllib.parse import urlencode
 
 import weir
+import weir.sql
 
 settings = json.loads(os.environ["WEIR_CONFORMANCE"])
 callbacks = settings.pop("callbacks").removeprefix("http://")
 has_barriers = settings.pop("barriers", False)
+has_transactions = settings.pop("transactions", False)
 ERRORS = {"fail": RuntimeError, "fatal": weir.Fatal, "fenced": weir.Fenced, "panic": SystemExit}
 
 
@@ -44,6 +47,8 @@ def steps(shard, reply):
     if obey(reply) == "return":
         return
     shard.ready()
+    if has_transactions:
+        threading.Thread(target=transact, args=[shard], daemon=True).start()
     left = 50
     while left > 0:
         cost = 1
@@ -62,6 +67,32 @@ def steps(shard, reply):
     ask("stopped", shard=shard.name, cause=shard.stop_cause.name.lower().replace("_", "-") if shard.stop_cause else "")
 
 
+def transact(shard):
+    def run(function):
+        weir.sql.Database(lambda: sqlite3.connect(":memory:", check_same_thread=False)).run(shard, function)
+
+    def outer(_):
+        reply = ask("transaction", shard=shard.name)
+        if reply == "nest":
+            run(lambda _: None)
+        elif reply == "arrive":
+            shard.arrive("inside")
+
+    result = "failed"
+    with suppress(RuntimeError):
+        run(outer)
+        result = "committed"
+    ask("transacted", shard=shard.name, result=result)
+
+
+def committed(shard, _):
+    return ask("committed", shard=shard.name) == "yes"
+
+
+async def committed_in_loop(shard, name):
+    return await asyncio.to_thread(committed, shard, name)
+
+
 def next_barrier(shard, found):
     """Reads the shard's stream. `found` has the barriers that it has had."""
     reply = ask("stream", shard=shard.name)
@@ -77,7 +108,7 @@ def next_barrier(shard, found):
 def arriving(shard):
     result = "completed"
     try:
-        yield f"v{shard.name}"
+        yield lambda: f"v{shard.name}"
     except weir.BarrierCanceled:
         result = "canceled"
     except (weir.NotOwner, weir.WeirError, asyncio.CancelledError):
@@ -160,6 +191,7 @@ if "failsafe" in settings:
     settings["failsafe"] = weir.Failsafe(settings["failsafe"], store("claim"), store("confirm"))
 if has_barriers:
     settings["on_barrier"] = act_in_loop if sys.argv[1] == "asyncio" else act
+    settings["barrier_committed"] = committed_in_loop if sys.argv[1] == "asyncio" else committed
 if settings.pop("probes", False):
     ask("probes", port=weir.serve_probes(0, "127.0.0.1").server_port)
 if settings.pop("router", False):

@@ -14,12 +14,16 @@ from weir.v1 import session_pb2 as pb
 
 def in_thread(shard):
     while name := shard.wait_for_barrier():
-        shard.arrive(name, f"v{shard.name}")
+        shard.arrive(name, lambda: f"v{shard.name}")
 
 
 async def in_task(shard):
+    async def value():
+        await asyncio.sleep(0)
+        return f"v{shard.name}"
+
     while name := await shard.wait_for_barrier_async():
-        await shard.arrive_async(name, f"v{shard.name}")
+        await shard.arrive_async(name, value)
 
 
 def idle(shard):
@@ -74,7 +78,7 @@ def test_a_barrier_in_the_stream_completes_once(weir_cluster):
 
     def handler(shard):
         for _ in range(2):
-            shard.arrive("day", shard.name)
+            shard.arrive("day", lambda: shard.name)
         passed.append(shard.name)
         idle(shard)
 
@@ -160,6 +164,32 @@ def test_a_wait_at_a_barrier_is_not_a_lack_of_progress(weir_cluster, client):
     assert worker.metrics()["weir_worker_handler_starts_total", ""] == 2
 
 
+def test_regular_barriers_do_not_hide_a_stuck_handler(weir_cluster, client):
+    worker, names = start(weir_cluster, in_thread, count=1, progress_deadline=1), map(str, range(10_000))
+
+    def has_restarted():
+        client.request_barrier(next(names), timeout=30)
+        return worker.metrics()["weir_worker_handler_starts_total", ""] > 1
+
+    eventually(has_restarted)
+
+
+def test_the_store_decides_whether_a_barrier_in_the_stream_has_completed(weir_cluster):
+    store = []
+    worker = start(weir_cluster, idle, count=1, on_barrier=lambda _, barrier: store.append(barrier.name),
+                   barrier_committed=lambda _, name: name in store)
+    for _ in range(2):
+        store.clear()  # a failover
+        for _ in range(2):
+            worker.shards[0].arrive("v2")
+            assert store == ["v2"]
+
+
+def test_a_barrier_in_the_stream_is_refused_if_nothing_can_say_that_its_action_has_committed(weir_cluster):
+    with pytest.raises(weir.WeirError, match="set Config.barrier_committed"):
+        start(weir_cluster, idle, count=1, on_barrier=lambda *_: None).shards[0].arrive("v2")
+
+
 def test_the_watermark_is_the_lowest_number(weir_cluster, client):
     worker = start(weir_cluster, idle, lease=2)
     eventually(lambda: len(worker.shards) == 2)
@@ -180,7 +210,9 @@ def test_invalid_names_and_values_are_refused(weir_cluster):
     shard = start(weir_cluster, idle).shards[0]
     for name, value in (("", ""), (" b", ""), ("b\n", ""), ("é" * 65, ""), ("b", "é" * 129), ("b", "\ud800")):
         with pytest.raises(ValueError):
-            shard.arrive(name, value)
+            shard.arrive(name, lambda: value)
+    with pytest.raises(TypeError, match="is a function"):
+        shard.arrive("b", "17")
     assert shard.owned()
 
 

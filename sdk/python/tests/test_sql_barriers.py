@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import sqlite3
 import threading
 from concurrent.futures import ThreadPoolExecutor, wait
 
@@ -12,7 +13,7 @@ import weir
 import weir.django
 import weir.sql
 import weir.sqlalchemy
-from weir._shard import participant_of
+from weir._shard import ownership_of, participant_of
 from weir._sql.block import Block
 from weir.testing import eventually
 
@@ -38,6 +39,7 @@ def test_once_commits_once_for_each_name(store):
         store.db.once(shards[0], attempt(shards[0], "e"), lambda tx: 1 / 0)
     for number, name in enumerate(["e", "E", "é", "'\\ ${group} %s"]):
         for shard in shards:  # the table's primary key would reject a second run
+            assert store.db.committed(shard, name) == (shard is shards[1])
             store.db.once(shard, attempt(shard, name), lambda tx: tx.execute(store.insert(number)))
     assert store.values() == [0, 1, 2, 3]
 
@@ -159,13 +161,13 @@ def test_a_consumer_in_a_task_arrives(weir_cluster, store, kind):
 @on_sqlite
 def test_an_arrival_waits_for_open_transactions_and_holds_later_ones_back(weir_cluster, store):
     acting, finish = threading.Event(), threading.Event()
-    shard, _ = start(weir_cluster, store, lambda shard: shard.stopping.wait(),
-                     on_barrier=lambda *_: (acting.set(), finish.wait(30)))
+    shard, client = start(weir_cluster, store, lambda shard: shard.stopping.wait(),
+                          on_barrier=lambda *_: (acting.set(), finish.wait(30)), barrier_committed=lambda *_: False)
     with ThreadPoolExecutor() as pool:
         with store.db.transaction(shard) as tx:
             with pytest.raises(RuntimeError, match="inside one of its transactions"):
                 shard.arrive("b")
-            arrival = pool.submit(shard.arrive, "b")
+            arrival = pool.submit(shard.arrive, "b", lambda: str(store.values()))
             eventually(lambda: participant_of(shard).gate.is_closed)
             assert not acting.wait(0.5)
             tx.execute(store.insert(1))
@@ -174,6 +176,8 @@ def test_an_arrival_waits_for_open_transactions_and_holds_later_ones_back(weir_c
         assert not wait([later], 0.5).done and store.values() == [1]
         finish.set()
         arrival.result(), later.result()
+    with client:
+        assert client.wait_barrier("b", timeout=30).arrivals[0].value == "[1]"
     assert store.values() == [1, 2]
 
 
@@ -198,3 +202,28 @@ def test_a_handler_and_its_polls_cannot_both_decide(store):
         store.db.poll(shard, lambda tx: 0)
     store.db.poll(shard, lambda tx: shard.stopping.set() or 3, arrive=False)
     assert shard.load == 3
+
+
+@on_sqlite
+def test_a_barrier_neither_ends_nor_resets_the_wait_of_a_poll(weir_cluster, store):
+    polls = []
+    _, client = start(weir_cluster, store, lambda shard: store.db.poll(shard, lambda tx: polls.append(1) or 0, 3600))
+    with client:
+        for name in range(25):
+            client.request_barrier(str(name), timeout=30)
+    assert len(polls) < 20  # the waits double, so these would take an hour
+
+
+@on_sqlite
+def test_advance_inside_a_transaction_takes_effect_at_its_commit(store):
+    shard = store.shard(1)
+    reached, other = ownership_of(shard).reached, weir.sql.Database(lambda: sqlite3.connect(":memory:"))
+    with pytest.raises(ZeroDivisionError), store.db.transaction(shard):
+        shard.advance(90)
+        other.run(shard, lambda tx: shard.advance(80))
+        raise ZeroDivisionError
+    with store.db.transaction(shard):
+        shard.advance(7)
+        assert reached.number == 0
+    assert reached.number == 7
+    other.close()

@@ -47,6 +47,15 @@ func (o *Owner) PrepareRecords(ctx context.Context, conn *sql.Conn) error {
 	})
 }
 
+// HasRecord reports whether the action of a barrier with that name has committed.
+func (o *Owner) HasRecord(ctx context.Context, conn *sql.Conn, name string) (bool, error) {
+	if err := o.PrepareRecords(ctx, conn); err != nil {
+		return false, err
+	}
+	rows, err := query(ctx, conn, o.expand(barrierRead, values{"barrier": o.Dialect.literal(name)}), column[string])
+	return len(rows) > 0, err
+}
+
 // Record says who has committed the record of a barrier's name.
 type Record uint8
 

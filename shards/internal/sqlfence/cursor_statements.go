@@ -48,6 +48,9 @@ const (
 	barrierInsert = `INSERT ${ignore}INTO weir_shard_cursor (group_name, cursor_name, shard_count, shard, last_sequence, last_id)
 VALUES (${group}, ':barrier', -2, ${barrier}, ${instance}, ${attempt})`
 
+	barrierRead = `SELECT last_id FROM weir_shard_cursor
+WHERE group_name = ${group} AND cursor_name = ':barrier' AND shard_count = -2 AND shard = ${barrier}`
+
 	barrierMark = `UPDATE weir_shard_cursor SET last_id = ${attempt}
 WHERE group_name = ${group} AND cursor_name = ':barrier' AND shard_count = -2 AND shard = ${barrier} AND last_id <> ${attempt}`
 )

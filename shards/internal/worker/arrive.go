@@ -44,6 +44,9 @@ var errMixedArrivals = advice.Errorf("the handler reads Shard.Barriers, and also
 var errWriteInAction = advice.Errorf("BARRIER_ACTION_UNRECORDED: the action of a barrier can run more than once, and so could this transaction").
 	Next("write with shardsql.Once; to read, use the option ReadOnly, or no fenced transaction")
 
+var errArrivalInWrite = advice.Errorf("a shard cannot arrive inside one of its transactions, because it waits for them to end").
+	Next("end the batch before the barrier, and call Arrive after the commit")
+
 // Action is one attempt of a barrier's action.
 type Action struct {
 	Name     string
@@ -98,7 +101,6 @@ type arrival struct {
 	asked    chan string   // see Shard.Barriers
 	gate     writeGate
 	by       atomic.Int32
-	waiting  atomic.Bool
 }
 
 // Barriers returns the channel that has the name of a requested barrier while that waits for the shard.
@@ -155,27 +157,28 @@ func (s *Shard) ArriveIfAsked() error {
 		if !m.asksAll() {
 			return nil
 		}
-		return ignoreCancellation(s.meet(s.handler, m, s.worker.ArrivalValue))
+		var value ValueFunc
+		if s.worker.ArrivalValue != nil {
+			value = func(ctx context.Context) (string, error) { return s.worker.ArrivalValue(ctx, s) }
+		}
+		return ignoreCancellation(s.meet(s.handler, m, value))
 	})
 }
 
 // Arrive implements shards.Shard.Arrive.
-func (s *Shard) Arrive(ctx context.Context, name, value string) error {
+func (s *Shard) Arrive(ctx context.Context, name string, value ValueFunc) error {
 	switch err := fsm.CheckBarrierName(name); {
 	case err != nil:
 		return err
 	case ActionOf(ctx) != nil:
 		return errors.New("the action of a barrier cannot arrive at a barrier")
+	case s.inWrite(ctx):
+		return errArrivalInWrite
 	case !s.inc.Barriers:
 		return advice.Errorf("BARRIER_UNSUPPORTED: this worker takes no part in barriers").
 			Next("services have none; otherwise upgrade the servers, run weir cluster upgrade, and restart the worker")
 	}
-	if err := checkValue(value); err != nil {
-		return err
-	}
-	return s.inTurn(ctx, func() error {
-		return s.arriveAt(ctx, name, func(context.Context, *Shard) (string, error) { return value, nil })
-	})
+	return s.inTurn(ctx, func() error { return s.arriveAt(ctx, name, value) })
 }
 
 func checkValue(value string) error {
@@ -203,11 +206,18 @@ func (s *Shard) inTurn(ctx context.Context, arrive func() error) error {
 	}
 }
 
-type valueFunc = func(context.Context, *Shard) (string, error)
+// ValueFunc returns the value with which a shard arrives, once its transactions have ended. A nil function stands for the empty value.
+type ValueFunc = func(context.Context) (string, error)
 
 // arriveAt opens the barrier unless it is open. A requested barrier of another name may be in the way, and would wait for this shard for
 // ever. The shard is at a clean point, so it arrives there first.
-func (s *Shard) arriveAt(ctx context.Context, name string, value valueFunc) error {
+func (s *Shard) arriveAt(ctx context.Context, name string, value ValueFunc) error {
+	isInStream := !s.arrival.barriers.wasRequested(name)
+	if isInStream && s.worker.OnBarrier != nil && s.worker.BarrierCommitted == nil {
+		return advice.Errorf("BARRIER_UNSUPPORTED: the shard has found barrier %q in its stream, and only the store can say whether its "+
+			"action has committed", name).Next("set Config.BarrierCommitted, as to shardsql.Committed(db) with the database of Once")
+	}
+	asksStore := isInStream && s.worker.BarrierCommitted != nil
 	for {
 		switch m := s.arrival.barriers.newest.Load(); {
 		case m.isOpen() && m.Name == name:
@@ -217,7 +227,7 @@ func (s *Shard) arriveAt(ctx context.Context, name string, value valueFunc) erro
 				return err
 			}
 		default:
-			if ended, err := s.seek(ctx, name, m); ended || err != nil {
+			if ended, err := s.seek(ctx, name, m, asksStore); ended || err != nil {
 				return err
 			}
 		}
@@ -225,8 +235,20 @@ func (s *Shard) arriveAt(ctx context.Context, name string, value valueFunc) erro
 }
 
 // seek asks the leader to open a barrier. It returns when there is a later barrier than known, or the named one turns out to have ended.
-func (s *Shard) seek(ctx context.Context, name string, known *meeting) (ended bool, err error) {
-	found, stop := s.arrival.barriers.seek(name, s.placement.Pair)
+//
+// The cluster forgets old names, and does not notice that a store has lost a commit. So the store is asked first. Its response stays
+// true during the wait, because the action cannot run without this shard.
+func (s *Shard) seek(ctx context.Context, name string, known *meeting, asksStore bool) (ended bool, err error) {
+	if asksStore {
+		committed, err := s.worker.BarrierCommitted(ctx, s, name)
+		if err != nil {
+			return false, fmt.Errorf("find out whether the action of barrier %q has committed: %w", name, err)
+		}
+		if committed {
+			return true, nil
+		}
+	}
+	found, stop := s.arrival.barriers.seek(name, s.placement.Pair, asksStore)
 	defer stop()
 	defer s.beginWait()()
 	defer s.ClearStall(found)
@@ -256,17 +278,8 @@ func resultOf(name string, canceled bool) error {
 	return nil
 }
 
-// beginWait suspends the progress deadline, since the shard waits for others.
-func (s *Shard) beginWait() (end func()) {
-	s.arrival.waiting.Store(true)
-	return func() {
-		s.progress.last.Store(int64(s.worker.Node.Elapsed()))
-		s.arrival.waiting.Store(false)
-	}
-}
-
 // meet arrives at a barrier, and waits for its end.
-func (s *Shard) meet(ctx context.Context, m *meeting, valueOf valueFunc) error {
+func (s *Shard) meet(ctx context.Context, m *meeting, valueOf ValueFunc) error {
 	gate := &s.arrival.gate
 	value, err := s.comeToRest(ctx, m, valueOf)
 	if err != nil {
@@ -296,7 +309,7 @@ func (s *Shard) meet(ctx context.Context, m *meeting, valueOf valueFunc) error {
 }
 
 // comeToRest closes the write gate, and returns the shard's value.
-func (s *Shard) comeToRest(ctx context.Context, m *meeting, valueOf valueFunc) (value string, err error) {
+func (s *Shard) comeToRest(ctx context.Context, m *meeting, valueOf ValueFunc) (value string, err error) {
 	select {
 	case <-s.arrival.gate.close():
 	case <-m.ended: // a transaction may be waiting for a shard that the barrier has stopped
@@ -308,7 +321,7 @@ func (s *Shard) comeToRest(ctx context.Context, m *meeting, valueOf valueFunc) (
 		return "", s.Lose(reasonFailed, "the shard cannot arrive at a barrier, because one of its transactions may still commit")
 	}
 	if valueOf != nil {
-		value, err = valueOf(WithAction(ctx, &Action{}), s)
+		value, err = valueOf(WithAction(ctx, &Action{}))
 	}
 	return value, errors.Join(err, checkValue(value), ctx.Err())
 }

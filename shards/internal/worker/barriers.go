@@ -2,6 +2,7 @@ package worker
 
 import (
 	"cmp"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -55,10 +56,12 @@ type waiter struct {
 
 // search is a request to open a barrier that shards have found in their streams.
 type search struct {
-	finders  map[session.Pair]bool
-	reportAt time.Duration
-	answered chan struct{} // closed when it turns out that the barrier has ended, and canceled is set
-	canceled bool
+	finders map[session.Pair]bool
+	// isUncommitted means that the store lacks the commit of the barrier's action.
+	isUncommitted bool
+	reportAt      time.Duration
+	answered      chan struct{} // closed when it turns out that the barrier has ended, and canceled is set
+	canceled      bool
 }
 
 // sentReport remembers what the answers to one report are about.
@@ -76,6 +79,8 @@ type barriers struct {
 	awaited  map[*meeting]bool
 	searches map[string]*search
 	shards   map[session.Pair]*Shard
+	// requested has the names of the latest barriers that clients have requested. A handler may arrive after one has been canceled.
+	requested []string
 
 	// One message is in flight at a time.
 	seq      uint64
@@ -110,6 +115,9 @@ func (b *barriers) learn(n fsm.BarrierNotice) *meeting {
 		return nil
 	}
 	m := newMeeting(n)
+	if n.Action == fsm.ActionArrive {
+		b.requested = append(b.requested[max(len(b.requested)-fsm.KeptGroupBarriers, 0):], n.Name)
+	}
 	b.newest.Store(m)
 	close(old.superseded)
 	old.reportAt = 0 // it has ended, and the response will say how
@@ -117,6 +125,13 @@ func (b *barriers) learn(n fsm.BarrierNotice) *meeting {
 		s.offer(m)
 	}
 	return m
+}
+
+// wasRequested takes the incarnation's lock.
+func (b *barriers) wasRequested(name string) bool {
+	b.inc.Lock()
+	defer b.inc.Unlock()
+	return slices.Contains(b.requested, name)
 }
 
 // join is called for each new placement. It returns the barrier at which the shard must be held, if any.
@@ -207,8 +222,11 @@ func (b *barriers) leave(pair session.Pair) {
 // reportWritten takes the incarnation's lock.
 func (b *barriers) reportWritten(m *meeting, o *fsm.BarrierOrder, hasNamesake bool) {
 	what := fsm.BarrierReportWritten
-	if hasNamesake {
+	switch {
+	case hasNamesake && o.Token == 0: // a cluster below feature level 9 knows only this encoding
 		what = fsm.BarrierReportNotBegun
+	case hasNamesake:
+		what = fsm.BarrierReportAlreadyCommitted
 	}
 	b.inc.Lock()
 	defer b.inc.Unlock()
@@ -217,12 +235,12 @@ func (b *barriers) reportWritten(m *meeting, o *fsm.BarrierOrder, hasNamesake bo
 }
 
 // seek asks the leader to open a barrier until stop is called. Both take the incarnation's lock.
-func (b *barriers) seek(name string, pair session.Pair) (found *search, stop func()) {
+func (b *barriers) seek(name string, pair session.Pair, isUncommitted bool) (found *search, stop func()) {
 	b.inc.Lock()
 	defer b.inc.Unlock()
 	found = b.searches[name]
 	if found == nil {
-		found = &search{finders: map[session.Pair]bool{}, answered: make(chan struct{})}
+		found = &search{finders: map[session.Pair]bool{}, isUncommitted: isUncommitted, answered: make(chan struct{})}
 		b.searches[name] = found
 		b.inc.Wake()
 	}
@@ -269,7 +287,7 @@ func (b *barriers) due(longest time.Duration) (message *session.BarrierReport, w
 	}
 	for name, found := range b.searches {
 		if found.reportAt <= now && len(b.inFlight) < maxFinds {
-			b.inFlight, found.reportAt = append(b.inFlight, sentReport{report: found.report(name)}), now+gatherFor
+			b.inFlight, found.reportAt = append(b.inFlight, sentReport{report: found.report(name, b.newest.Load())}), now+gatherFor
 		}
 	}
 	if b.inFlight == nil {
@@ -300,8 +318,11 @@ func (m *meeting) report() fsm.BarrierReport {
 	return r
 }
 
-func (s *search) report(name string) fsm.BarrierReport {
+func (s *search) report(name string, newest *meeting) fsm.BarrierReport {
 	r := fsm.BarrierReport{What: fsm.BarrierReportFound, Name: name}
+	if s.isUncommitted {
+		r.Key = newest.Key
+	}
 	for pair := range s.finders {
 		r.Pairs = []fsm.Pair{pair}
 		break

@@ -28,6 +28,8 @@ type progress struct {
 	reports atomic.Uint64
 
 	awakeLoops atomic.Int32 // see Shard.Sleep
+	// waitBegan is set while the shard waits at a barrier.
+	waitBegan atomic.Pointer[time.Duration]
 
 	// pollFailure is set from the error of a poll until the next progress.
 	pollFailure atomic.Pointer[pollFailure]
@@ -59,6 +61,18 @@ func (s *Shard) NoteProgress() {
 		s.worker.fruitless.progressSeen.Store(true)
 		s.ClearStall(&s.progress)
 		s.placement.MarkProgress() // the leader may know of failures on other workers
+	}
+}
+
+// beginWait suspends the progress deadline, since the shard waits for others. The end of the wait is no progress, or regular barriers
+// would keep a stuck handler alive.
+func (s *Shard) beginWait() (end func()) {
+	p, began := &s.progress, s.worker.Node.Elapsed()
+	p.waitBegan.Store(&began)
+	return func() {
+		last, now := p.last.Load(), s.worker.Node.Elapsed()
+		p.last.CompareAndSwap(last, min(last+int64(now-began), int64(now))) // otherwise there was progress just now
+		p.waitBegan.Store(nil)
 	}
 }
 
@@ -126,10 +140,11 @@ func (r *runner) reviewProgress() (wait time.Duration) {
 		r.ClearStall(&r.progress)
 		return 0
 	}
-	if r.arrival.waiting.Load() { // before the next read, since the wait ends by noting progress
-		return deadline
-	}
+	waitBegan := r.progress.waitBegan.Load() // before the next read, since the wait ends by moving that time
 	last := time.Duration(r.progress.last.Load())
+	if waitBegan != nil {
+		return max(deadline-max(*waitBegan-last, 0), deadline/16, time.Millisecond)
+	}
 	if now-last < deadline {
 		return deadline - (now - last)
 	}

@@ -43,6 +43,7 @@ type Shard struct {
 	cursors     newCursors
 	arrival     arrival
 	reached     atomic.Int64 // see Advance
+	advancing   advancing
 }
 
 // Work names the shard and its group.
@@ -144,14 +145,4 @@ func (s *Shard) AddLoad(n uint64) {
 func (s *Shard) CountLongWrites(change int32) {
 	s.longWrites.Add(change)
 	s.placement.MarkProgress()
-}
-
-// Advance raises the number that the shard contributes to its group's watermark.
-func (s *Shard) Advance(number int64) {
-	for old := s.reached.Load(); number > old && !s.reached.CompareAndSwap(old, number); {
-		old = s.reached.Load()
-	}
-	if !s.worker.advances.Load() { // a plain read keeps busy shards from contending
-		s.worker.advances.Store(true)
-	}
 }

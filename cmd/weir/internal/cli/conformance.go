@@ -14,7 +14,7 @@ type conformanceCmd struct {
 	cluster.Offline
 
 	Command  []string `arg:"" help:"The worker and its arguments, after --."`
-	Features []string `placeholder:"FEATURE" help:"Also check these features: protocol, timing, servers, tls, fleet, exits, handlers, lag, settings, probes, warm-up, failsafe, barriers, router, or all."`
+	Features []string `placeholder:"FEATURE" help:"Also check these features: protocol, timing, servers, tls, fleet, exits, handlers, lag, settings, probes, warm-up, failsafe, barriers, transactions, router, or all."`
 	Only     []string `placeholder:"CHECK" help:"Run only these checks; repeat it, or separate with commas."`
 	Parallel int      `default:"6" placeholder:"N" help:"How many checks run at once, each with its own copy of the worker. Default: 6."`
 }

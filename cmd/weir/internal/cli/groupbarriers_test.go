@@ -23,6 +23,10 @@ import (
 	"github.com/weir-project/weir/shards/service"
 )
 
+func valueOf(text string) func(context.Context) (string, error) {
+	return func(context.Context) (string, error) { return text, nil }
+}
+
 // arriving returns a handler that arrives at each requested barrier, with the prefix and its shard's name as the value.
 func arriving(prefix string) shards.Handler {
 	return func(ctx context.Context, s *shards.Shard) error {
@@ -31,7 +35,7 @@ func arriving(prefix string) shards.Handler {
 			case <-ctx.Done():
 				return nil
 			case name := <-s.Barriers():
-				if err := s.Arrive(ctx, name, prefix+s.Name()); err != nil && !errors.Is(err, shards.ErrBarrierCanceled) {
+				if err := s.Arrive(ctx, name, valueOf(prefix+s.Name())); err != nil && !errors.Is(err, shards.ErrBarrierCanceled) {
 					return err
 				}
 			}
@@ -132,7 +136,7 @@ func TestABarrierThatAShardHasFoundIsAwaitedBeforeItOpens(t *testing.T) {
 		s := newStage(t)
 		s.work("w1", func(ctx context.Context, shard *shards.Shard) error {
 			time.Sleep(map[bool]time.Duration{false: 5 * time.Second, true: 12 * time.Second}[shard.Name() == "2"])
-			return errors.Join(shard.Arrive(ctx, "day-1", "x"), idle(ctx, shard))
+			return errors.Join(shard.Arrive(ctx, "day-1", valueOf("x")), idle(ctx, shard))
 		})
 		result := s.must("group barrier orders day-1 --wait-only")
 		assert.Contains(t, result.stderr, "waits for a shard or a client to open it")

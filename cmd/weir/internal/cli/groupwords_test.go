@@ -79,7 +79,7 @@ func TestTheHistoryOfAShardSaysWhoStoppedItAndWhy(t *testing.T) {
 			{"", place, `now +g/w1`},
 			{"ann", &fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: 1, From: "g/w1", To: "g/w2"}, `g/w1 +\d+ +it was moved to worker g/w2 by ann\n`},
 			{"bob", &fsm.ChangeShards{Group: "g", Park: []string{"acme"}}, `g/w2 +\d+ +it was parked by bob\n`},
-			{"", &fsm.ResumeGroup{Name: "g", Shards: []string{"acme"}}, `it was paused or parked by bob\n`}, // this server records no events
+			{"", &fsm.ResumeGroup{Name: "g", Shards: []string{"acme"}}, `it was parked by bob\n`},
 			{"", place, `now +g/w1`},
 			{"eve", &fsm.PauseGroup{Name: "g"}, `g/w1 +\d+ +the group was paused by eve\n`},
 		} {

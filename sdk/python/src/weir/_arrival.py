@@ -22,7 +22,7 @@ from weir._barriers import Barriers, Meeting, Pair
 from weir._errors import BarrierCanceled, WeirError
 from weir._gate import WriteGate, Writer
 from weir._lease import now
-from weir._steps import Signal, Steps
+from weir._steps import Signal, Steps, resolved
 from weir._stopping import Stopping
 from weir.v1.session_pb2 import BarrierOrder
 
@@ -116,7 +116,8 @@ class Participant:
         self.pair: Pair = (0, 0)
         self.meeting: Meeting | None = None  # at which it has arrived
         self.action: Barrier | None = None  # of the attempt that is running
-        self.is_seeking = False
+        self.is_waiting = False  # for others, which suspends the progress deadline
+        self._waited: tuple[float | None, float] = (None, 0.0)  # the time of a progress, and the waits since
         self._held_at: Meeting | None = None
         self._ownership = ownership
         self._stopping = stopping
@@ -143,6 +144,23 @@ class Participant:
             self.barriers.arrive(meeting, self.pair, "")
         return True
 
+    def waited_since(self, progressed_at: float | None) -> float:
+        """Returns the length of the waits that have ended after the latest progress."""
+        since, seconds = self._waited
+        return seconds if since == progressed_at else 0.0
+
+    @contextmanager
+    def _waiting(self) -> Iterator[None]:
+        """The end of a wait is no progress, or regular barriers would keep a stuck handler alive."""
+        began = now()
+        self.is_waiting = True
+        try:
+            yield
+        finally:
+            last = self._ownership.progressed_at
+            self._waited = (last, self.waited_since(last) + now() - max(began, last or began))
+            self.is_waiting = False
+
     def decide_by(self, party: str) -> None:
         """Declares who decides when the shard arrives at a requested barrier."""
         if self._deciders.setdefault(None, party) != party:
@@ -158,7 +176,7 @@ class Participant:
         while not self._stopping.is_set() and not self._ownership.loss():
             if (name := self.requested()) or now() >= until:
                 return name
-            yield
+            yield None
         return None
 
     def await_gate(self) -> Steps[Writer]:
@@ -169,26 +187,38 @@ class Participant:
                     "transaction; write with once, and read with read_only=True",
                 )
             self._ownership.check()
-            yield
+            yield None
         return writer
 
-    def arrive(self, name: str, value: str) -> Steps[None]:
+    def arrive(
+        self, name: str, value_of: Callable[[], object], is_committed: Callable[[], object] | None,
+    ) -> Steps[None]:
         """A requested barrier of another name would wait for this shard for ever, so it arrives there first."""
         check_name(name)
-        checked_value(value)
+        if not callable(value_of):
+            raise TypeError("the value of arrive is a function, which is called once the shard's transactions have "
+                            "ended; pass one that reads the value then, such as lambda: str(self.offset)")
         if not self.barriers.is_granted:
             raise WeirError("BARRIER_UNSUPPORTED", "this worker takes no part in barriers; upgrade the servers, run "
                             "weir cluster upgrade, and restart the worker")
         yield from self._take_turn()
         with self._ending_turn():
+            if name in self.barriers.requested:
+                is_committed = None
+            elif self._ownership.tenure.has_action and not is_committed:
+                raise WeirError(
+                    "BARRIER_UNSUPPORTED", f"the shard has found barrier {name!r} in its stream, and only the store "
+                    "can say whether its action has committed; set Config.barrier_committed, as to db.committed with "
+                    "the database of once",
+                )
             while True:
                 meeting = self.barriers.newest
                 if meeting.is_open and meeting.name == name:
-                    return (yield from self._meet(meeting, lambda: value))
+                    return (yield from self._meet(meeting, value_of))
                 if meeting.asks_all:
                     with suppress(BarrierCanceled):
-                        yield from self._meet(meeting, lambda: value)
-                elif (yield from self._seek(name, meeting)):
+                        yield from self._meet(meeting, value_of)
+                elif (yield from self._seek(name, meeting, is_committed)):
                     return None
 
     def arrive_if_asked(self, value_of: Callable[[], object]) -> Steps[None]:
@@ -205,7 +235,7 @@ class Participant:
             raise RuntimeError("a shard cannot arrive inside one of its transactions; end the block first")
         self._check()
         while not self._turn.acquire(blocking=False):
-            yield
+            yield None
             self._check()
 
     @contextmanager
@@ -221,19 +251,24 @@ class Participant:
         if self._stopping.is_set():
             raise WeirError("SHARD_STOPPING", "the shard is being stopped; leave the barrier to its next owner")
 
-    def _seek(self, name: str, known: Meeting) -> Steps[bool]:
-        """Returns False when there is a later barrier than `known`, or True if the named one has completed."""
-        search = self.barriers.seek(name, self.pair)
+    def _seek(self, name: str, known: Meeting, is_committed: Callable[[], object] | None) -> Steps[bool]:
+        """Returns False when there is a later barrier than `known`, or True if the named one has completed.
+
+        The cluster forgets old names, and does not notice that a store has lost a commit. So the store is asked first.
+        Its response stays true during the wait, because the action cannot run without this shard.
+        """
+        if is_committed and (yield from resolved(is_committed())):
+            return True
+        search = self.barriers.seek(name, self.pair, is_uncommitted=is_committed is not None)
         detail = (f"the shard has found barrier {name!r} and cannot open it: another barrier is open, a shard is "
                   "parked, or a worker does not support barriers")
         self._ownership.set_stall(self, "BARRIER_BLOCKED", detail, now(), BLOCKED_AFTER)
-        self.is_seeking = True
         try:
-            while self.barriers.newest is known and not search.has_ended:
-                self._check()
-                yield
+            with self._waiting():
+                while self.barriers.newest is known and not search.has_ended:
+                    self._check()
+                    yield None
         finally:
-            self.is_seeking = False
             self._ownership.clear_stall(self)
             self.barriers.end_search(search, self.pair)
         if search.canceled:
@@ -250,8 +285,9 @@ class Participant:
         self.meeting = meeting
         try:
             self.barriers.arrive(meeting, self.pair, value)
-            while (meeting.is_open or self.action) and not self._stopping.is_set() and not self._ownership.loss():
-                yield
+            with self._waiting():
+                while (meeting.is_open or self.action) and not self._stopping.is_set() and not self._ownership.loss():
+                    yield None
         finally:
             if meeting.is_open or self.action:
                 self._leave(meeting)
@@ -265,7 +301,7 @@ class Participant:
     def _come_to_rest(self, meeting: Meeting, value_of: Callable[[], object]) -> Steps[str]:
         while self.gate.writers and meeting.is_open:  # a transaction may wait for a shard that the barrier has stopped
             self._check()
-            yield
+            yield None
         if not meeting.is_open:
             return ""
         if self.gate.unsettled:
@@ -273,7 +309,7 @@ class Participant:
             raise self._ownership.give_up("HANDLER_FAILED", detail)
         previous = at_barrier.set(True)
         try:
-            value = checked_value(value_of())
+            value = checked_value((yield from resolved(value_of())))
         finally:
             at_barrier.reset(previous)
         self._check()

@@ -21,6 +21,8 @@ RETRY_SOON = 0.1
 MAX_ARRIVALS = 2000
 # Leaves room for the other reports in the 16 that a message may have.
 MAX_FINDS = 8
+# As many as the cluster remembers.
+KEPT_NAMES = 256
 
 
 class Meeting:
@@ -57,13 +59,18 @@ class Search:
     """A request to open a barrier that shards have found in their streams."""
 
     name: str
+    is_uncommitted: bool
+    """The store lacks the commit of the barrier's action."""
     finders: set[Pair] = field(default_factory=set)
     report_at: float = 0.0
     has_ended: bool = False
     canceled: bool = False
 
-    def report(self) -> pb.BarrierReport:
-        return pb.BarrierReport(what=pb.BARRIER_SAID_FOUND, name=self.name, pairs=[_message(min(self.finders))])
+    def report(self, newest: Meeting) -> pb.BarrierReport:
+        return pb.BarrierReport(
+            what=pb.BARRIER_SAID_FOUND, name=self.name, pairs=[_message(min(self.finders))],
+            key=newest.key if self.is_uncommitted else None,
+        )
 
 
 def _message(pair: Pair) -> pb.Pair:
@@ -80,6 +87,8 @@ class Barriers:
     def __init__(self, is_granted: bool, wake: Callable[[], None]) -> None:
         self.is_granted = is_granted
         self.newest = Meeting(pb.BarrierOrder())
+        # The names of the latest barriers that clients have requested. A handler may arrive after one was canceled.
+        self.requested: tuple[str, ...] = ()
         self._wake = wake
         self._lock = threading.Lock()
         self._awaited: set[Meeting] = set()
@@ -124,7 +133,10 @@ class Barriers:
         known, named = ((key.changefeed_id, key.at.ts) for key in (old.key, notice.key))
         if named <= known:
             return old if named == known else None
-        self.newest = Meeting(notice)
+        meeting = Meeting(notice)
+        if meeting.asks_all:  # first, because the shards read both without the lock
+            self.requested = (*self.requested[-KEPT_NAMES:], notice.name)
+        self.newest = meeting
         old.report_at = 0.0  # it has ended, and the response will say how
         self._notify_all()
         return self.newest
@@ -158,17 +170,19 @@ class Barriers:
             self._wake()
 
     def report_written(self, meeting: Meeting, order: pb.BarrierOrder, has_namesake: bool) -> None:
-        what = pb.BARRIER_SAID_NOT_BEGUN if has_namesake else pb.BARRIER_SAID_WRITTEN
+        what = pb.BARRIER_SAID_WRITTEN
+        if has_namesake:  # a cluster below feature level 9 issues no token, and knows only the second encoding
+            what = pb.BARRIER_SAID_ALREADY_COMMITTED if order.token else pb.BARRIER_SAID_NOT_BEGUN
         with self._lock:
             meeting.written = pb.BarrierReport(
                 key=meeting.key, what=what, pairs=order.pairs, permission=order.permission,
             )
             meeting.report_at = 0.0
 
-    def seek(self, name: str, pair: Pair) -> Search:
+    def seek(self, name: str, pair: Pair, is_uncommitted: bool) -> Search:
         """Asks the leader to open a barrier, until `end_search`."""
         with self._lock:
-            search = self._searches.setdefault(name, Search(name))
+            search = self._searches.setdefault(name, Search(name, is_uncommitted))
             search.finders.add(pair)
         self._wake()
         return search
@@ -197,7 +211,8 @@ class Barriers:
             for subject in self._subjects():
                 if subject.report_at <= now() and (isinstance(subject, Meeting) or len(self._in_flight) < MAX_FINDS):
                     subject.report_at = now() + GATHER_FOR
-                    self._in_flight.append((subject, subject.report()))
+                    report = subject.report() if isinstance(subject, Meeting) else subject.report(self.newest)
+                    self._in_flight.append((subject, report))
             if not self._in_flight:
                 return None
             self._seq += 1

@@ -332,7 +332,7 @@ class Placements:
         groups: dict[int, list[Placement]] = {}
         for placement in running:
             if placement.runner:
-                placement.reached = ownership_of(placement.runner.shard).reached
+                placement.reached = ownership_of(placement.runner.shard).reached.number
             self._has_numbers |= placement.reached > 0
             groups.setdefault(placement.work.changefeed_id, []).append(placement)
         crews = []

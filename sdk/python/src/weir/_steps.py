@@ -1,13 +1,15 @@
 """Lets threads and tasks share the code of a wait.
 
 That code is a generator, which yields whenever it has to wait and tests its condition again afterwards. If the thread
-or task stops waiting, the generator is closed, so that its `finally` blocks run at once.
+or task stops waiting, the generator is closed, so that its `finally` blocks run at once. It can also yield an
+awaitable, and then gets its result.
 """
 
 import asyncio
+import inspect
 import math
 import threading
-from collections.abc import Callable, Generator, Iterator
+from collections.abc import Awaitable, Callable, Generator, Iterator
 from contextlib import closing, contextmanager, suppress
 from typing import Generic, TypeVar
 
@@ -15,7 +17,12 @@ from weir._lease import now
 from weir._stopping import Stopping
 
 T = TypeVar("T")
-Steps = Generator[None, None, T]
+Steps = Generator[Awaitable[object] | None, object, T]
+
+
+def resolved(result: object) -> Steps[object]:
+    """Takes the result of an application's function, which may be a coroutine function."""
+    return (yield result) if inspect.isawaitable(result) else result
 
 
 class Signal:
@@ -66,10 +73,14 @@ class Wait(Generic[T]):
         with self._signal.also_setting(woken), self._stopping.also_setting(woken), closing(self._steps):
             while True:
                 try:
-                    next(self._steps)
+                    awaitable = next(self._steps)
                 except StopIteration as end:
                     result: T = end.value
                     return result
+                if awaitable is not None:
+                    if inspect.iscoroutine(awaitable):
+                        awaitable.close()
+                    raise TypeError(f"nothing would await {awaitable!r}; use an ordinary function, or arrive_async")
                 woken.wait(self._timeout())
                 woken.clear()
 
@@ -79,7 +90,9 @@ class Wait(Generic[T]):
         with self._signal.also_setting(follower), self._stopping.also_setting(follower), closing(self._steps):
             while True:
                 try:
-                    next(self._steps)
+                    awaitable = next(self._steps)
+                    while awaitable is not None:
+                        awaitable = self._steps.send(await awaitable)
                 except StopIteration as end:
                     result: T = end.value
                     return result

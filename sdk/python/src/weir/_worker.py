@@ -63,7 +63,7 @@ def has_failed_worker() -> bool:
 def _functions(config: Config, handler: Handler) -> list[object]:
     store = (config.failsafe.claim, config.failsafe.confirm) if config.failsafe else ()
     measure = config.lag.measure if config.lag else None
-    optional = (config.warm_up, config.on_barrier, config.arrival_value, measure, *store)
+    optional = (config.warm_up, config.on_barrier, config.barrier_committed, config.arrival_value, measure, *store)
     return [handler, *(function for function in optional if function is not None)]
 
 
@@ -274,6 +274,7 @@ class Worker:
             wake=self._waker.wake, forbid_ddl=self._config.forbid_ddl,
             watchers=_watchers(self._config),
             resizable=self._config.resizable, trace=self._config.trace, arrival_value=self._config.arrival_value,
+            has_action=self._config.on_barrier is not None, barrier_committed=self._config.barrier_committed,
         )
         self._lapses += self._incarnation.lapses if self._incarnation else 0
         previous = self._pace()

@@ -56,6 +56,10 @@ class AsyncFence(Generic[H]):
         """Is `run` for the action of a barrier, and commits the work exactly once; see `Database.once`."""
         await self._call(lambda: self._fence.once(shard, barrier, bridge.blocking(function), retry_for))
 
+    async def committed(self, shard: Shard, name: str) -> bool:
+        """Reports whether the database has the record of `once` for a barrier. Use it as `Config.barrier_committed`."""
+        return await self._call(partial(self._fence.committed, shard, name))
+
     async def poll(
         self, shard: Shard, function: Callable[[H], Awaitable[int]], interval: float = 1.0,
         *, wake_on: Waker | None = None, arrive: bool = True,

@@ -190,6 +190,9 @@ BARRIER_INSERT = """\
 INSERT ${ignore}INTO weir_shard_cursor (group_name, cursor_name, shard_count, shard, last_sequence, last_id)
 VALUES (${group}, ':barrier', -2, ${barrier}, ${instance}, ${attempt})"""
 
+BARRIER_READ = """SELECT last_id FROM weir_shard_cursor
+WHERE group_name = ${group} AND cursor_name = ':barrier' AND shard_count = -2 AND shard = ${barrier}"""
+
 BARRIER_MARK = """UPDATE weir_shard_cursor SET last_id = ${attempt}
 WHERE group_name = ${group} AND cursor_name = ':barrier' AND shard_count = -2 AND shard = ${barrier} \
 AND last_id <> ${attempt}"""

@@ -35,6 +35,11 @@ def _obstacle(link: Link) -> Exception | None:
     return None
 
 
+def has_record(link: Link, name: str) -> bool:
+    prepare(link)
+    return bool(link.query(sql.BARRIER_READ, barrier=link.literal(name)))
+
+
 def record(link: Link, barrier: Barrier) -> bool:
     """Returns False if an earlier attempt has committed the record.
 

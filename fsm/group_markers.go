@@ -1,0 +1,82 @@
+package fsm
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+
+	"github.com/weir-project/weir/fsm/internal/wire"
+)
+
+// A barrier in a stream has a marker in each shard's log, and a shard finds that marker whenever it reads that part of the log: after a
+// restart, after a failover of its store, or as a new shard that starts at the beginning. It must pass the marker if the barrier has
+// completed, because the other shards will never come back to it, and must not pass it otherwise. What proves completion depends on the group:
+//
+//   - If the barrier has had an action, the proof is that action's commit. The worker asks the store, and reports the marker only if
+//     the commit is missing. The state's record of a completion is then outdated, and the shards meet again.
+//   - Without an action, no store knows of the barrier. The state therefore keeps its name for as long as the group exists.
+
+// Marker is the name of a barrier in a stream that has completed without an action, and whose record has been evicted.
+type Marker struct {
+	Group ChangefeedID
+	Name  string
+}
+
+func (m Marker) key() Marker { return m }
+
+func compareMarkers(x, y Marker) int {
+	return cmp.Or(cmp.Compare(x.Group, y.Group), cmp.Compare(x.Name, y.Name))
+}
+
+func (m *Marker) code(c *wire.Coder) {
+	wire.Uint(c, &m.Group)
+	wire.Str(c, &m.Name)
+}
+
+// answerFound answers a shard that has found a barrier in its stream. A shard cannot continue past such a barrier, so it may open it
+// again after a cancellation. It must not do that to a client's, at which it has merely been late.
+//
+// If the store lacks the action's commit, the report has the key of the newest barrier that the worker knows. That dates the claim, so a
+// delayed report cannot reopen the barrier that it has brought about.
+func (d *data) answerFound(group *Changefeed, r *checkedReport) Reason {
+	if len(r.Pairs) != 1 || CheckBarrierName(r.Name) != nil {
+		return Malformed
+	}
+	b, known := d.GroupBarrierNamed(group, r.Name)
+	_, hasPassed := d.markers.get(Marker{group.ID, r.Name})
+	contradictsStore := d.letsStoresDecide() && r.Key.Valid() && b.Result == BarrierWritten && b.Begun()
+	switch {
+	case known && b.Status != BarrierEnded:
+		return ReportInert
+	case hasPassed && !known:
+		return BarrierPass
+	case contradictsStore && compareBarrierKeys(r.Key, b.Key) < 0:
+		return ReportInert
+	case known && !contradictsStore && (b.Result == BarrierWritten || b.Requested()):
+		return b.finalAnswer()
+	case group.Status != ChangefeedRunning || !d.BarrierObstacle(group).OK():
+		return EarlierEventOpen
+	default:
+		return ReportCounted
+	}
+}
+
+// evictGroupBarrier deletes the record of an ended barrier.
+func (s *State) evictGroupBarrier(key BarrierKey) {
+	b, _ := s.endedBarriers.drop(&s.hash, key)
+	if hasNoOtherProof := b.Result == BarrierWritten && !b.Requested() && !b.Begun(); hasNoOtherProof && s.letsStoresDecide() {
+		s.markers.put(&s.hash, Marker{key.Changefeed, b.Name})
+	}
+}
+
+func (d *data) markersOf(group ChangefeedID) iter.Seq[Marker] {
+	return func(yield func(Marker) bool) {
+		d.markers.from(Marker{Group: group})(func(m Marker) bool { return m.Group == group && yield(m) })
+	}
+}
+
+func (s *State) forgetMarkers(group ChangefeedID) {
+	for _, m := range slices.Collect(s.markersOf(group)) {
+		s.markers.drop(&s.hash, m)
+	}
+}
