@@ -189,3 +189,32 @@ func TestHandlerThatKeepsFailingWithoutProgressIsStalled(t *testing.T) {
 		})
 	}
 }
+
+// The deadline is as long as the time after which a shard's failures are forgotten, and a worker knows only of its own.
+func TestAStuckShardStaysReportedWhileItMovesFromWorkerToWorker(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *shardstest.Cluster) {
+		var recovered atomic.Bool
+		for range 5 {
+			c.Start(shards.Config{Group: "g", Count: 5, Lease: 10 * time.Second, ProgressDeadline: 70 * time.Second},
+				func(ctx context.Context, s *shards.Shard) error {
+					if s.Name() == "0" && !recovered.Load() {
+						return idle(ctx, s)
+					}
+					return every((*shards.Shard).Progress)(ctx, s)
+				})
+		}
+		health := func() string {
+			g, err := c.Client().Group(t.Context(), "g", nil)
+			require.NoError(t, err)
+			return g.GetHealth()
+		}
+		time.Sleep(100 * time.Second) // the workers have joined, and the first deadline has passed
+		for second := 0; second < 300; second += 5 {
+			time.Sleep(5 * time.Second)
+			require.NotEqual(t, "ok", health(), "after %d s", second)
+		}
+		recovered.Store(true)
+		time.Sleep(140 * time.Second)
+		require.Equal(t, "ok", health())
+	})
+}

@@ -9,6 +9,8 @@ import (
 	"github.com/weir-project/weir/leader/policy/crashpolicy"
 )
 
+const reasonHandlerStuck = "HANDLER_STUCK"
+
 const (
 	// handoverMS is how long a planned stop, or the start after it, may take before the shard counts as unowned. restartMS is the
 	// same for the start after an error.
@@ -146,7 +148,7 @@ func (e *Evaluator) count() (c census) {
 				c.quarantined++
 			}
 		case working || e.inHandover(row):
-			e.countRestarted(&c, t, row)
+			e.countRestarted(&c, t, row, &report)
 		default:
 			e.countIdle(&c, t, row, full)
 		}
@@ -187,15 +189,25 @@ func (e *Evaluator) isStruck(crashes crashpolicy.Shard) bool {
 }
 
 // countRestarted notes the recent errors of a shard that runs, or is about to.
-func (e *Evaluator) countRestarted(c *census, t fsm.Table, row fsm.Dispatcher) {
+func (e *Evaluator) countRestarted(c *census, t fsm.Table, row fsm.Dispatcher, report *session.Progress) {
 	switch {
 	case row.Phase == fsm.Stopping:
-	case row.Failures > 1 && isFailing(e.View, row):
+	case row.Failures > 1 && isFailing(e.View, row), e.mayStillBeStuck(row, report):
 		e.addFailing(c, &c.restarting, ReasonShardRestarting, t, row)
 	case row.Failures > 1 || e.meta.TimeMS-row.FailedMS >= timeoutMS:
 	case row.Failures == 1 || e.mayFailAgain(row):
 		c.failedOnce.add(t, row, row.FailedMS)
 	}
+}
+
+// mayStillBeStuck reports whether a handler has made no progress since its predecessor missed the deadline. The count of failures cannot
+// tell, because a run as long as the deadline may have reset it, and a worker knows only of its own handlers.
+func (e *Evaluator) mayStillBeStuck(row fsm.Dispatcher, report *session.Progress) bool {
+	if hasProgressed := report.Idle || report.Rows > 0; row.Failures == 0 || hasProgressed {
+		return false
+	}
+	w := e.workerOf[row.Incarnation]
+	return w != nil && w.Watchers.ProgressDeadlineMS > 0 && lastRun(e.View, row).Reason == reasonHandlerStuck
 }
 
 // mayFailAgain reports whether a shard's retry has yet to outlast its failed run. Resuming a group resets the count of failures, but
