@@ -240,6 +240,8 @@ func (c *call) guarded(guard sqlfence.Guard, t transaction) error {
 	committed = true
 	c.claim.outage.end()
 	c.claim.rollbacks.end()
-	c.shard.NoteProgress()
+	if worker.ActionOf(c.supervisor.caller) == nil { // a stuck handler still reads its value and runs the action at each barrier
+		c.shard.NoteProgress()
+	}
 	return nil
 }
