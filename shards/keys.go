@@ -1,6 +1,8 @@
 package shards
 
 import (
+	"errors"
+	"fmt"
 	"strconv"
 
 	"github.com/weir-project/weir/fsm"
@@ -20,6 +22,25 @@ func (k Keys) Contains(key string) bool {
 
 // Overlaps reports whether a key can be in both sets.
 func (k Keys) Overlaps(other Keys) bool { return k.internal().Overlaps(other.internal()) }
+
+// Buckets divides all keys into total buckets, by their hash modulo total, and returns the numbers of those in the set. A bucket keeps
+// its keys through every resize, so a token or an offset that is stored for each bucket stays valid, unlike one for each shard.
+//
+// Never change total. Buckets fails if Count does not divide it, because two shards would then share a bucket.
+func (k Keys) Buckets(total int) ([]int, error) {
+	if k.Count < 1 {
+		return nil, errors.New("BUCKETS_MISMATCH: a named shard has no buckets; store its token under its name")
+	}
+	if total < 1 || total%k.Count != 0 {
+		return nil, fmt.Errorf("BUCKETS_MISMATCH: %d buckets cannot be divided evenly among %d shards; "+
+			"resize the group to a count that divides the number of buckets", total, k.Count)
+	}
+	buckets := make([]int, 0, total/k.Count)
+	for bucket := k.Number; bucket < total; bucket += k.Count {
+		buckets = append(buckets, bucket)
+	}
+	return buckets, nil
+}
 
 // String returns NUMBER/COUNT.
 func (k Keys) String() string { return k.internal().String() }

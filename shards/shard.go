@@ -2,6 +2,7 @@ package shards
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/weir-project/weir/fsm"
@@ -79,8 +80,12 @@ func (s *Shard) Keys() Keys { return keysOf(s.Name(), s.Count()) }
 func (s *Shard) Predecessors() []Keys { return predecessorsOf(s.Keys(), s.state().Work().Predecessors) }
 
 // Token returns the fencing token, which is higher than that of every earlier owner of its keys. It fits a signed 64-bit integer,
-// but not a float64, so encode it as a string in JSON.
+// but not a float64, so use [FormatToken] for Lua and JSON.
 func (s *Shard) Token() uint64 { return uint64(s.state().Epoch()) }
+
+// FormatToken returns the token of a [Shard] or a [Barrier] as 20 decimal digits, so that comparing the text compares the tokens. Use it
+// wherever numbers are doubles, as in Lua and JavaScript: those round neighbouring tokens to the same number.
+func FormatToken(token uint64) string { return fmt.Sprintf("%020d", token) }
 
 // Check returns nil if the worker owns the shard now. Call it immediately before each side effect. It reads the local clock, and
 // sends no message.

@@ -645,6 +645,11 @@ var catalog = []section{
 			"Correct the process. If the group was resized, the process must be [resizable](shards/resize.md).",
 		},
 		{
+			"BUCKETS_MISMATCH",
+			"A handler has asked for its buckets, but its shard is named, or has a count that does not divide their number.",
+			"[Resize](shards/resize.md) the group to a count that does. Never change the number of buckets.",
+		},
+		{
 			"SHARD_CURSOR_LOST",
 			"The database no longer has a cursor that the shard has used, so starting it would handle events again. The shard is parked.",
 			"Restore the table `weir_shard_cursor`, or [start again on purpose](shards/cursors.md#if-the-cursor-is-lost). Then run `weir group resume --failed`.",

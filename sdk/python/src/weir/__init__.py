@@ -12,7 +12,7 @@ from weir._keys import Keys, key_hash, shard_of
 from weir._probes import Metric, metrics, serve_probes
 from weir._router import AsyncRouter, Owner, Router
 from weir._run import run, serve
-from weir._shard import Assignment, Shard
+from weir._shard import Assignment, Shard, format_token
 from weir._stopping import StopCause
 from weir._trace import Transaction
 from weir._version import VERSION as __version__
@@ -21,8 +21,8 @@ from weir._worker import Worker
 __all__ = [
     "TLS", "Arrival", "Assignment", "AsyncClient", "AsyncRouter", "Barrier", "BarrierCanceled", "Client", "Config",
     "CountMismatch", "Failsafe", "Fatal", "Fenced", "Keys", "Lag", "Metric", "NoLease", "NotOwner", "Owner", "Router",
-    "Shard", "StopCause", "Transaction", "WeirError", "Worker", "__version__", "error_of", "key_hash", "metrics", "run",
-    "serve", "serve_probes", "shard_of",
+    "Shard", "StopCause", "Transaction", "WeirError", "Worker", "__version__", "error_of", "format_token", "key_hash",
+    "metrics", "run", "serve", "serve_probes", "shard_of",
 ]
 
 if not TYPE_CHECKING:  # a type checker would accept every misspelled name

@@ -4,6 +4,8 @@ import hashlib
 import math
 from dataclasses import dataclass
 
+from weir._errors import WeirError
+
 
 def key_hash(key: str | bytes) -> int:
     """Returns the first eight bytes of the key's SHA-256. Store it with a row, to select rows under any count."""
@@ -31,6 +33,19 @@ class Keys:
         if self.count == 0 or other.count == 0:
             return True
         return (self.number - other.number) % math.gcd(self.count, other.count) == 0
+
+    def buckets(self, total: int) -> list[int]:
+        """Divides all keys into `total` buckets, by their hash modulo `total`, and returns those in the set.
+
+        A bucket keeps its keys through every resize, so a token or an offset that is stored for each bucket stays
+        valid. Never change `total`. This raises if `count` does not divide it, because shards would share a bucket.
+        """
+        if self.count < 1:
+            raise WeirError("BUCKETS_MISMATCH", "a named shard has no buckets; store its token under its name")
+        if total < 1 or total % self.count:
+            raise WeirError("BUCKETS_MISMATCH", f"{total} buckets cannot be divided evenly among {self.count} shards; "
+                            "resize the group to a count that divides the number of buckets")
+        return list(range(self.number, total, self.count))
 
     def __str__(self) -> str:
         return f"{self.number}/{self.count}"

@@ -18,12 +18,13 @@ import pytest
 from weir._api import Servers
 from weir._config import Config
 from weir._errors import WeirError
+from weir._fence_check import check_fence
 from weir._partition import Link
 from weir._runtime import running_loop
 from weir._worker import Handler, Worker, hand_over, needs_loop, running_workers
 from weir.v1 import nodes_pb2 as nodes
 
-__all__ = ["Cluster", "eventually", "weir_cluster", "weir_servers"]
+__all__ = ["Cluster", "check_fence", "eventually", "weir_cluster", "weir_servers"]
 
 T = TypeVar("T")
 
