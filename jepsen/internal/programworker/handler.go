@@ -118,7 +118,7 @@ func (o *owner) record(ctx context.Context, tx *sql.Tx, source string, events []
 		return o.failure()
 	}
 	if o.has("watermark-by-" + source) {
-		o.shard.Advance(events[0].number - 1) // the events before this batch are committed
+		o.shard.Advance(events[len(events)-1].number) // it takes effect at the commit
 	}
 	for _, e := range events {
 		if err := execute(ctx, tx, "INSERT INTO handled VALUES ('%s', %d, %d, 0)", source, e.key, e.number); err != nil {

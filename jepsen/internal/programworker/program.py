@@ -138,7 +138,7 @@ class Owner:
         if not events:
             return self.check()
         if f"watermark-by-{source}" in FEATURES:
-            self.shard.advance(events[0][1] - 1)
+            self.shard.advance(events[-1][1])
         for _, number, key, _ in events:
             await result(tx.execute(f"INSERT INTO handled VALUES ('{source}', {key}, {number}, 0)"))
         await self.work(tx, WORK_TIME)
