@@ -436,7 +436,7 @@ func (s *State) startMove(row Dispatcher, a admissionArgs, x entryContext) Verdi
 	if v := s.checkAllowed(row, a.to); !v.OK() {
 		return v
 	}
-	if b, holds := s.permissionOf(row); holds {
+	if b, holds := s.permissionOf(row); holds && !b.Checkpoint {
 		return rejected(BarrierWriting, s.barrierFacts(b))
 	}
 	if v := s.canTakeWork(a.to); !v.OK() {

@@ -185,6 +185,8 @@ type BarrierOrder struct {
 	// Name is set for a group's barrier. Such an order applies to all shards of the worker, except that a write has Pairs and Arrivals.
 	Name     string
 	Arrivals []Arrival
+	// Checkpoint is set if the shards do not wait for the group's barrier.
+	Checkpoint bool
 	// Token, Watermark and Owners are set for the write of a group's barrier. The action shuts every former owner out of its stores.
 	Token     Epoch
 	Watermark uint64

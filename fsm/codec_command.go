@@ -49,7 +49,7 @@ func (m *RegisterNode) Code(c *wire.Coder) {
 	c.Uint64(&m.LockDevice)
 	c.Uint64(&m.LockInode)
 	m.Gone.code(c)
-	codeNodeOptions(c, &m.Declared, &m.Group, &m.WarmUpMS, &m.Resizable, &m.Receipts, &m.FailsafeMS, &m.Barriers)
+	codeNodeOptions(c, &m.Declared, &m.Group, &m.WarmUpMS, &m.Resizable, &m.Receipts, &m.FailsafeMS, &m.Barriers, &m.Checkpoints, &m.CheckpointEveryMS)
 }
 
 // Code implements [Command].

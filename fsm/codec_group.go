@@ -15,6 +15,7 @@ func (m *CreateGroup) Code(c *wire.Coder) {
 		func(c *wire.Coder) { wire.Uint32(c, &m.MaxPerWorker) },
 		func(c *wire.Coder) { c.Bool(&m.Protected) },
 		m.Tolerance.code,
+		m.Interval.code,
 	)
 }
 
@@ -44,7 +45,20 @@ func (m *UpdateGroup) Code(c *wire.Coder) {
 		func(c *wire.Coder) { c.Bool(&m.Protected) },
 		m.Tolerance.code,
 		func(c *wire.Coder) { c.Bool(&m.ClearAction) },
+		m.Interval.code,
 	)
+}
+
+func (i *CheckpointInterval) code(c *wire.Coder) {
+	c.Bool(&i.Set)
+	c.Uint64(&i.EveryMS)
+}
+
+func (k *Checkpoints) code(c *wire.Coder) {
+	c.Bool(&k.HasAction)
+	k.Interval.code(c)
+	c.Uint64(&k.DueMS)
+	c.Uint64(&k.FreshMS)
 }
 
 func (t *Tolerance) code(c *wire.Coder) {
@@ -96,7 +110,8 @@ func (p *Parking) code(c *wire.Coder) {
 
 // codeNodeOptions codes the optional fields of a node's row and of its registration.
 func codeNodeOptions(
-	c *wire.Coder, settings *NodeSettings, group *string, warmUpMS *uint32, resizable, receipts *bool, failsafeMS *uint32, barriers *BarrierSupport,
+	c *wire.Coder, settings *NodeSettings, group *string, warmUpMS *uint32, resizable, receipts *bool, failsafeMS *uint32,
+	barriers, checkpoints *BarrierSupport, checkpointEveryMS *uint64,
 ) {
 	wire.Optional(c,
 		settings.code,
@@ -106,6 +121,10 @@ func codeNodeOptions(
 		func(c *wire.Coder) { c.Bool(receipts) },
 		func(c *wire.Coder) { wire.Uint32(c, failsafeMS) },
 		func(c *wire.Coder) { wire.Uint8(c, barriers) },
+		func(c *wire.Coder) {
+			wire.Uint8(c, checkpoints)
+			c.Uint64(checkpointEveryMS)
+		},
 	)
 }
 
@@ -185,6 +204,10 @@ func (m *RequestBarrier) Code(c *wire.Coder) {
 	wire.Str(c, &m.Group)
 	wire.Str(c, &m.Name)
 	c.Uint64(&m.TimeoutMS)
+	wire.Optional(c, func(c *wire.Coder) {
+		c.Bool(&m.Checkpoint)
+		c.Bool(&m.Due)
+	})
 }
 
 // Kind implements [Command].

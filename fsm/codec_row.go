@@ -30,7 +30,7 @@ func (n *Node) code(c *wire.Coder) {
 	wire.Str(c, &n.DrainBy)
 	wire.Uint32(c, &n.DrainFrom)
 	c.Uint64(&n.DrainedAt)
-	codeNodeOptions(c, &n.NodeSettings, &n.Group, &n.WarmUpMS, &n.Resizable, &n.Receipts, &n.FailsafeMS, &n.Barriers)
+	codeNodeOptions(c, &n.NodeSettings, &n.Group, &n.WarmUpMS, &n.Resizable, &n.Receipts, &n.FailsafeMS, &n.Barriers, &n.Checkpoints, &n.CheckpointEveryMS)
 }
 
 func (s *Server) code(c *wire.Coder) {
@@ -85,6 +85,7 @@ func (f *Changefeed) code(c *wire.Coder) {
 			c.Uint64(&f.ResumedMS)
 			c.Uint64(&f.Reached)
 		},
+		f.Checkpoints.code,
 	)
 }
 
@@ -217,6 +218,7 @@ func (b *Barrier) code(c *wire.Coder) {
 		wire.Uint(c, &b.Token)
 		c.Uint64(&b.Watermark)
 		b.Cancellation.code(c)
+		c.Bool(&b.Checkpoint)
 	})
 }
 

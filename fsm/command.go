@@ -132,6 +132,9 @@ type RegisterNode struct {
 	// FailsafeMS is how long after the end of its lease the worker may continue fenced work.
 	FailsafeMS uint32
 	Barriers   BarrierSupport
+	// Checkpoints and CheckpointEveryMS need [Level9].
+	Checkpoints       BarrierSupport
+	CheckpointEveryMS uint64
 }
 
 // PlacementPosition is a placement and the position it reached.

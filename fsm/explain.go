@@ -172,9 +172,10 @@ func (d *data) explainWaiting(e *Explanation, row Dispatcher) {
 }
 
 func explainArrival(e *Explanation, b *Barrier, row *Dispatcher) {
-	if row.HasArrived(b.Key) {
+	switch hasArrived := row.HasArrived(b.Key); {
+	case hasArrived && b.StopsShards():
 		e.addf(b.OpenedAt, b.By, "it waits at barrier %s", b.Name)
-	} else if !b.Begun() {
+	case !hasArrived && !b.Begun():
 		e.addf(b.OpenedAt, b.By, "barrier %s waits for it to arrive", b.Name)
 	}
 }

@@ -12,10 +12,10 @@ import (
 // Each grant of the action draws a token from the sequence of epochs. A store that refuses lower tokens thereby fences every earlier
 // holder, of this barrier and of all before it.
 
-// workerWithAction returns a worker of the group that has the action, and whose incarnation has not ended.
-func (d *data) workerWithAction(group string) (Node, bool) {
+// workerWithAction returns a worker of the group that has the action for barriers of that kind, and whose incarnation has not ended.
+func (d *data) workerWithAction(group string, kind *Barrier) (Node, bool) {
 	for n := range d.Workers(group) {
-		if !n.ended() && n.Barriers == BarriersAct {
+		if !n.ended() && n.Supports(kind) == BarriersAct {
 			return n, true
 		}
 	}
@@ -24,20 +24,28 @@ func (d *data) workerWithAction(group string) (Node, bool) {
 
 // needsAction reports whether the group's open barrier completes only through an action.
 func (d *data) needsAction(group *Changefeed, b Barrier) bool {
-	if group.HasAction || b.Begun() {
+	if group.hasActionFor(&b) || b.Begun() {
 		return true
 	}
-	_, found := d.workerWithAction(group.Name) // below level 9, the group has no record
+	_, found := d.workerWithAction(group.Name, &b) // below level 9, the group has no record
 	return found
+}
+
+// actionsOfWorkers reports which actions the group's live workers have.
+func (d *data) actionsOfWorkers(group string) (ofBarriers, ofCheckpoints bool) {
+	_, ofBarriers = d.workerWithAction(group, &Barrier{})
+	_, ofCheckpoints = d.workerWithAction(group, &Barrier{Checkpoint: true})
+	return ofBarriers, ofCheckpoints
 }
 
 // recordAction is called whenever a group and a worker with its action may have come together.
 func (s *State) recordAction(group Changefeed) {
-	if group.HasAction || !s.recordsActions() {
+	if !s.recordsActions() {
 		return
 	}
-	if _, found := s.workerWithAction(group.Name); found {
-		group.HasAction = true
+	ofBarriers, ofCheckpoints := s.actionsOfWorkers(group.Name)
+	if (ofBarriers && !group.HasAction) || (ofCheckpoints && !group.Checkpoints.HasAction) {
+		group.HasAction, group.Checkpoints.HasAction = group.HasAction || ofBarriers, group.Checkpoints.HasAction || ofCheckpoints
 		s.setChangefeed(group)
 	}
 }
@@ -49,16 +57,22 @@ func (s *State) recordActions() {
 	}
 }
 
-// checkActionRemoved rejects clearing the record while a worker has the action. A barrier would otherwise run the action or skip it,
-// depending on whether that worker is up.
-func (d *data) checkActionRemoved(group string) Verdict {
+// checkActionRemoved rejects a request that would clear no record, because workers have each recorded action. A barrier would otherwise
+// run the action or skip it, depending on whether such a worker is up.
+func (d *data) checkActionRemoved(name string) Verdict {
 	if v := d.RequireLevel(Level9); !v.OK() {
 		return v
 	}
-	if n, found := d.workerWithAction(group); found {
-		return malformed("worker " + string(n.Name) + " still has the action; first replace every such worker with one that has none")
+	group, _ := d.Group(name)
+	v := accepted(Facts{})
+	for _, kind := range []*Barrier{{}, {Checkpoint: true}} {
+		if n, found := d.workerWithAction(name, kind); found {
+			v = malformed("worker " + string(n.Name) + " still has the action; first replace every such worker with one that has none")
+		} else if group.hasActionFor(kind) {
+			return accepted(Facts{})
+		}
 	}
-	return accepted(Facts{})
+	return v
 }
 
 // grantAction gives the permission to a shard whose worker has the action. If there is none, the scheduler moves a shard to such a worker.
@@ -67,35 +81,46 @@ func (s *State) grantAction(b Barrier, x entryContext) {
 	if group.Status != ChangefeedRunning {
 		return
 	}
-	row, found := s.actorOf(&group, b.Key)
+	row, found := s.actorOf(&group, &b)
 	if !found && s.needsAction(&group, b) {
 		return
 	}
 	if !b.Begun() {
-		b.Arrived = s.finalizeArrivals(b.Key)
+		count, bytes := s.finalizeArrivals(b.Key)
+		if bytes > MaxArrivalBytes {
+			s.cancelGroupBarrier(b, Cancellation{Code: CancelValuesTooLarge}, x)
+			return
+		}
+		b.Arrived = count
 	}
 	if !found {
 		s.completeGroupBarrier(b, x)
 		return
 	}
 	if s.recordsActions() {
-		if b.Token == 0 {
+		if b.Token == 0 && b.StopsShards() {
 			b.Watermark = group.Watermark.TS
 		}
 		b.Token = s.nextEpoch()
 	}
 	b.BegunAt, b.GrantedMS = cmp.Or(b.BegunAt, x.index), s.meta.TimeMS
 	s.issuePermission(b, row, x)
+	if b.Checkpoint {
+		s.releaseShards(group.ID)
+	}
 }
 
 // actorOf finds a placement that can run the action. It avoids one that is about to move.
-func (d *data) actorOf(group *Changefeed, key BarrierKey) (Dispatcher, bool) {
+func (d *data) actorOf(group *Changefeed, b *Barrier) (Dispatcher, bool) {
+	if b.Checkpoint {
+		return d.checkpointActorOf(group)
+	}
 	for n := range d.Workers(group.Name) {
 		if n.ended() || n.Barriers != BarriersAct {
 			continue
 		}
 		for id := range d.waiting.of(uint64(n.Incarnation)) {
-			if row, _ := d.Dispatcher(DispatcherID(id)); row.canWrite(key) && row.Slot == 0 {
+			if row, _ := d.Dispatcher(DispatcherID(id)); row.canWrite(b.Key) && row.Slot == 0 {
 				return row, true
 			}
 		}

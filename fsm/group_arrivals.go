@@ -12,8 +12,13 @@ import (
 // This file has the exchange between a group's barrier (group_barrier.go) and its workers: the orders that announce it, and the
 // reports with which shards arrive. answerPair has already checked that a report comes from the shard's current owner.
 
-// MaxArrivalValue is the limit of a shard's value, in bytes.
-const MaxArrivalValue = 256
+const (
+	// MaxArrivalValue is the limit of a shard's value in bytes, and MaxArrivalValueAtLevel8 that below level 9.
+	MaxArrivalValue         = 4096
+	MaxArrivalValueAtLevel8 = 256
+	// MaxArrivalBytes limits the sum of a barrier's values, which one order and one response carry.
+	MaxArrivalBytes = MaxBarrierShards * MaxArrivalValueAtLevel8
+)
 
 // Arrival is the value with which a shard has arrived at a barrier. It names the shard itself, because a split may replace that
 // while the value is still needed.
@@ -47,9 +52,16 @@ func (a *Arrival) code(c *wire.Coder) {
 	wire.Str(c, &a.Value)
 }
 
-// IsArrivalValue reports whether a shard can arrive with the text.
-func IsArrivalValue(value string) bool {
-	return len(value) <= MaxArrivalValue && utf8.ValidString(value)
+// IsArrivalValue reports whether a shard can arrive with the text, given the limit that applies.
+func IsArrivalValue(value string, limit int) bool {
+	return len(value) <= limit && utf8.ValidString(value)
+}
+
+func (d *data) arrivalValueLimit() int {
+	if d.allowsLargeValues() {
+		return MaxArrivalValue
+	}
+	return MaxArrivalValueAtLevel8
 }
 
 // HasArrived reports whether the shard's current placement waits at a barrier of its group.
@@ -79,16 +91,16 @@ func (s *State) dropArrivals(key BarrierKey) {
 }
 
 // finalizeArrivals is called when all shards have arrived. Each has replaced the value of its former owner, so only the values of
-// shards that were replaced or removed remain to be deleted. It returns the number of the others.
-func (s *State) finalizeArrivals(key BarrierKey) (count uint32) {
+// shards that were replaced or removed remain to be deleted. It returns the number and the size of the others.
+func (s *State) finalizeArrivals(key BarrierKey) (count uint32, bytes int) {
 	for _, a := range slices.Collect(s.storedArrivals(key)) {
 		if row, exists := s.Dispatcher(a.Dispatcher); exists && !row.Leaving {
-			count++
+			count, bytes = count+1, bytes+len(a.Value)
 		} else {
 			s.arrivals.drop(&s.hash, a.key())
 		}
 	}
-	return count
+	return count, bytes
 }
 
 // answerShard answers the report of a shard's current placement.
@@ -107,8 +119,10 @@ func (d *data) answerShard(group *Changefeed, row Dispatcher, r *checkedReport, 
 		return b.finalAnswer()
 	case r.What == BarrierReportWritten || d.reportsNamesake(r.What):
 		return d.answerHolder(row, r.BarrierReport)
-	case r.What != BarrierReportWaiting || !IsArrivalValue(value):
+	case r.What != BarrierReportWaiting || !IsArrivalValue(value, d.arrivalValueLimit()):
 		return Malformed
+	case b.Checkpoint && b.Begun():
+		return ReportInert
 	case row.Phase == Starting:
 		return BarrierRetry
 	case row.Phase != Running || row.HasArrived(b.Key):
@@ -162,20 +176,21 @@ type BarrierNotice struct {
 	Key  BarrierKey
 	Name string
 	// Action is ActionArrive, ActionFind or ActionHold.
-	Action BarrierAction
+	Action     BarrierAction
+	Checkpoint bool
 }
 
 func (d *data) noticeOf(group ChangefeedID) BarrierNotice {
 	b, open := d.OpenGroupBarrier(group)
 	switch {
-	case !open:
+	case !open || (b.Checkpoint && b.Begun()):
 		return BarrierNotice{}
 	case b.Begun():
-		return BarrierNotice{b.Key, b.Name, ActionHold}
+		return BarrierNotice{Key: b.Key, Name: b.Name, Action: ActionHold}
 	case b.Requested():
-		return BarrierNotice{b.Key, b.Name, ActionArrive}
+		return BarrierNotice{Key: b.Key, Name: b.Name, Action: ActionArrive, Checkpoint: b.Checkpoint}
 	default:
-		return BarrierNotice{b.Key, b.Name, ActionFind}
+		return BarrierNotice{Key: b.Key, Name: b.Name, Action: ActionFind}
 	}
 }
 
@@ -184,9 +199,9 @@ func (d *data) noticeOf(group ChangefeedID) BarrierNotice {
 func (d *data) groupBarrierOrder(n *Node) BarrierOrder {
 	group, _ := d.Group(n.Group)
 	b, known := d.GroupBarrier(group.BarrierKey(group.Chain.TS))
-	o := BarrierOrder{Key: b.Key, Name: b.Name}
+	o := BarrierOrder{Key: b.Key, Name: b.Name, Checkpoint: b.Checkpoint}
 	switch {
-	case !known || n.Barriers == 0:
+	case !known || n.Supports(&b) == 0:
 	case b.Result == BarrierWritten:
 		o.Action = ActionPass
 	case b.Result == BarrierVoid:

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"strings"
 )
 
 // Some steps need every shard of a group at a clean point, such as publishing a checkpoint. A group therefore has the barriers of
@@ -28,6 +29,7 @@ import (
 //	     +---deadline, cancellation, obstacle---------------------------> void
 //
 // group_action.go grants the permission, and group_barrier_obstacles.go and group_barrier_cancel.go have the paths to void.
+// group_checkpoint.go has the barriers at which no shard waits, to which the invariant does not apply.
 
 const (
 	// MaxBarrierShards bounds the arrivals of one barrier, which one order and one response carry.
@@ -115,39 +117,77 @@ type RequestBarrier struct {
 	Group, Name string
 	// TimeoutMS is the time in which the action must begin. Zero selects Policy.BarrierDeadlineMS.
 	TimeoutMS uint64
+	// Checkpoint requests a checkpoint. Due is the leader's request for the interval's next one, which has no name yet, and changes
+	// nothing unless that is due. Both need [Level9].
+	Checkpoint, Due bool
 }
 
-func (m *RequestBarrier) apply(s *State, x entryContext) Verdict {
-	if err := CheckBarrierName(m.Name); err != nil {
+func (m *RequestBarrier) check(s *State) Verdict {
+	if v := s.RequireLevel(Level9); (m.Checkpoint || m.Due) && !v.OK() {
+		return v
+	}
+	if err := CheckBarrierName(m.Name); err != nil && !m.Due {
 		return malformed(err.Error())
+	}
+	if m.Checkpoint && strings.HasPrefix(m.Name, intervalPrefix) {
+		return malformed("only the interval's checkpoints have names that begin with " + intervalPrefix + "; choose another name")
 	}
 	if m.TimeoutMS > MaxBarrierTimeoutMS {
 		return malformed("the deadline of a barrier is at most 24 hours")
+	}
+	return accepted(Facts{})
+}
+
+func (m *RequestBarrier) apply(s *State, x entryContext) Verdict {
+	if v := m.check(s); !v.OK() {
+		return v
 	}
 	group, v := s.groupNamed(m.Group)
 	if !v.OK() {
 		return v
 	}
+	if m.Due {
+		s.openDueCheckpoint(group, x)
+		return v
+	}
 	b, known := s.GroupBarrierNamed(&group, m.Name)
 	if hadNoEffect := b.Result == BarrierVoid && !b.Begun(); known && !hadNoEffect {
+		if b.Checkpoint != m.Checkpoint { // the other kind has another action, and other guarantees
+			return malformed("a barrier and a checkpoint cannot have the same name; choose another name")
+		}
 		return accepted(s.barrierFacts(b))
 	}
 	if known && !b.Requested() && s.letsStoresDecide() { // the shards would arrive wherever they are, instead of at the marker
 		return rejected(BarrierCanceled, s.barrierFacts(b))
 	}
-	if v := s.RequestObstacle(&group); !v.OK() {
-		return v
-	}
-	return accepted(s.barrierFacts(s.openGroupBarrier(group, Barrier{Name: m.Name}, m.TimeoutMS, x)))
+	return s.openRequested(group, Barrier{Name: m.Name, Checkpoint: m.Checkpoint}, m.TimeoutMS, x)
 }
 
-// openGroupBarrier takes the name and the finder from b.
+func (s *State) openRequested(group Changefeed, b Barrier, timeoutMS uint64, x entryContext) Verdict {
+	other, isOpen := s.OpenGroupBarrier(group.ID)
+	if isOpen && !s.yieldsToRequests(&other) {
+		return rejected(BarrierOpen, s.barrierFacts(other))
+	}
+	if v := s.obstacleOrOutage(&group, &b); !v.OK() {
+		return v
+	}
+	if isOpen {
+		s.cancelGroupBarrier(other, Cancellation{Code: CancelSuperseded, Subject: b.Name}, x)
+		group.Checkpoints.DueMS = s.meta.TimeMS // its turn is next
+	}
+	return accepted(s.barrierFacts(s.openGroupBarrier(group, b, timeoutMS, x)))
+}
+
+// openGroupBarrier takes the name, the kind and the finder from b.
 func (s *State) openGroupBarrier(group Changefeed, b Barrier, timeoutMS uint64, x entryContext) Barrier {
 	if timeoutMS == 0 {
 		timeoutMS = s.meta.Policy.BarrierDeadlineMS
 	}
 	b.Key, b.Spec, b.Status = group.BarrierKey(group.Chain.TS+1), BarrierSpec{Influence: InfluenceAll}, BarrierCollecting
 	b.OpenedAt, b.OpenedMS, b.DeadlineMS, b.By = x.index, s.meta.TimeMS, s.deadlineAfter(timeoutMS), x.by
+	if b.Checkpoint { // a later watermark could cover work that the shards have done after their arrivals
+		b.Watermark = group.Watermark.TS
+	}
 	group.Chain = b.Key.At
 	s.setChangefeed(group)
 	s.setBarrier(b)
@@ -159,11 +199,17 @@ func (m *RegisterNode) checkBarrierSupport(s *State) Verdict {
 	if m.Barriers > BarriersAct || (m.Barriers != 0 && m.Group == "") {
 		return malformed("only a group's worker can declare that it supports barriers")
 	}
+	if m.Checkpoints > BarriersAct || (m.Checkpoints != 0 && m.Barriers == 0) || (m.CheckpointEveryMS != 0 && m.Checkpoints == 0) {
+		return malformed("a worker needs support for barriers to support checkpoints, and that to have an interval")
+	}
+	if m.Checkpoints != 0 {
+		return s.checkInterval(CheckpointInterval{Set: true, EveryMS: m.CheckpointEveryMS})
+	}
 	if m.Barriers != 0 {
 		return s.RequireLevel(Level8)
 	}
 	group, _ := s.Group(m.Group)
-	if b, open := s.OpenGroupBarrier(group.ID); open && b.Begun() {
+	if b, open := s.OpenGroupBarrier(group.ID); open && b.Begun() && b.StopsShards() {
 		return rejected(BarrierBegun, s.barrierFacts(b))
 	}
 	return accepted(Facts{})
@@ -171,12 +217,18 @@ func (m *RegisterNode) checkBarrierSupport(s *State) Verdict {
 
 // noteBarrierSupport is called for a node that has just registered.
 func (s *State) noteBarrierSupport(n *Node, x entryContext) {
-	switch group, found := s.Group(n.Group); {
-	case !found:
-	case n.Barriers == 0:
-		s.interruptBarrier(group.ID, Cancellation{Code: CancelWorkerUnsupported, Subject: string(n.Name)}, x)
-	case n.Barriers == BarriersAct:
+	group, found := s.Group(n.Group)
+	if !found {
+		return
+	}
+	if (n.Barriers == BarriersAct && !group.HasAction) || (n.Checkpoints == BarriersAct && !group.Checkpoints.HasAction) {
 		s.recordAction(group)
+	}
+	if n.CheckpointEveryMS != 0 {
+		s.adoptInterval(group.Name)
+	}
+	if b, _ := s.OpenGroupBarrier(group.ID); n.Supports(&b) == 0 {
+		s.interruptBarrier(group.ID, Cancellation{Code: CancelWorkerUnsupported, Subject: string(n.Name)}, x)
 	}
 }
 
@@ -201,6 +253,7 @@ func (s *State) settleGroupBarrier(b Barrier, sum tally, x entryContext) {
 func (s *State) completeGroupBarrier(b Barrier, x entryContext) {
 	b.WrittenAt, b.Notes, b.Cancellation = x.index, "", Cancellation{}
 	s.endGroupBarrier(b, BarrierWritten, x)
+	s.afterCompletion(b, x)
 }
 
 // endGroupBarrier keeps the record apart from those of changefeeds, so that a busy group cannot make another forget its names.
@@ -248,8 +301,11 @@ func (d *data) checkGroupBarrier(group *Changefeed, b Barrier) error {
 	if !b.OfGroup() || b.Key != group.BarrierKey(group.Chain.TS) {
 		return violated("only a group's newest barrier is open", "group %s has the barrier %s", group.Name, b.Key)
 	}
+	if b.Checkpoint && b.Begun() {
+		return nil
+	}
 	for n := range d.Workers(group.Name) {
-		if !n.ended() && n.Barriers == 0 {
+		if !n.ended() && n.Supports(&b) == 0 {
 			return violated("the workers at a barrier support it", "worker %s is live during barrier %s", n.Name, b.Name)
 		}
 	}

@@ -24,6 +24,8 @@ const (
 	CancelNoShards
 	CancelTooManyShards
 	CancelRestored
+	CancelValuesTooLarge
+	CancelSuperseded // the requested barrier
 )
 
 // String returns the stable code, or "" for the zero value.
@@ -35,7 +37,7 @@ func (c CancelCode) String() string {
 		CancelOnRequest: "on_request", CancelDeadline: "deadline", CancelGroupPaused: "group_paused", CancelShardParked: "shard_parked",
 		CancelShardFatal: "shard_fatal_error", CancelShardFailing: "shard_failing", CancelShardUnowned: "shard_unowned",
 		CancelWorkerUnsupported: "worker_unsupported", CancelNoAction: "no_worker_has_action", CancelNoShards: "no_shards",
-		CancelTooManyShards: "too_many_shards", CancelRestored: "cluster_restored",
+		CancelTooManyShards: "too_many_shards", CancelRestored: "cluster_restored", CancelValuesTooLarge: "values_too_large", CancelSuperseded: "superseded",
 	}, c)
 }
 
@@ -59,6 +61,7 @@ func (c *Cancellation) code(coder *wire.Coder) {
 const (
 	tooManyShards = "the group has more than 10,000 shards"
 	noShards      = "the group has no shards"
+	noCheckpoints = "it has an older library, or joined before the cluster had feature level 9"
 	noAction      = "the group has an action, and none of its live workers has it"
 )
 
@@ -93,6 +96,10 @@ func (c *Cancellation) sentence() string {
 		return tooManyShards
 	case CancelRestored:
 		return "the cluster was restored to an earlier state"
+	case CancelValuesTooLarge:
+		return fmt.Sprintf("the values of its shards had more than %d bytes in all", MaxArrivalBytes)
+	case CancelSuperseded:
+		return "barrier " + c.Subject + " was requested before any shard had arrived"
 	}
 	return ""
 }
@@ -119,7 +126,7 @@ func (d *data) withCause(b Barrier, why Cancellation) Barrier {
 type CancelBarrier struct {
 	Group, Name string
 	// Force also cancels a barrier whose action has begun. The shard that runs the action is stopped first, because the others must
-	// not continue while the action can still read. The action may commit meanwhile.
+	// not continue while the action can still read. The action may commit meanwhile. A checkpoint stops no shard, and ends at once.
 	Force bool
 }
 
@@ -143,7 +150,7 @@ func (m *CancelBarrier) apply(s *State, x entryContext) Verdict {
 		return rejected(BarrierBegun, s.barrierFacts(b))
 	}
 	b = s.withCause(b, Cancellation{Code: CancelOnRequest, Subject: x.by})
-	if row, _ := s.Dispatcher(b.Writer); b.heldBy(row) {
+	if row, _ := s.Dispatcher(b.Writer); b.heldBy(row) && b.StopsShards() {
 		b.Canceling = true
 		s.setBarrier(b)
 		s.stopForPause(row, BarrierCanceled.String(), x)

@@ -19,13 +19,21 @@ func (d *data) BarrierObstacle(group *Changefeed) Verdict {
 	if b, open := d.OpenGroupBarrier(group.ID); open {
 		return rejected(BarrierOpen, d.barrierFacts(b))
 	}
+	return d.lastingObstacle(group, &Barrier{})
+}
+
+// lastingObstacle finds an obstacle to barriers of that kind which only a person can remove.
+func (d *data) lastingObstacle(group *Changefeed, kind *Barrier) Verdict {
 	if group.stopped() {
 		return rejected(GroupPaused, feedFacts(*group))
 	}
 	f := feedFacts(*group)
 	for n := range d.Workers(group.Name) {
-		if !n.ended() && n.Barriers == 0 {
+		if !n.ended() && n.Supports(kind) == 0 {
 			f.Node = n.Name
+			if n.Barriers != 0 {
+				f.Detail = noCheckpoints
+			}
 			return rejected(BarrierUnsupported, f)
 		}
 	}
@@ -48,10 +56,21 @@ func (d *data) BarrierObstacle(group *Changefeed) Verdict {
 
 // RequestObstacle returns the verdict on a request for a barrier with a new name.
 func (d *data) RequestObstacle(group *Changefeed) Verdict {
-	if v := d.BarrierObstacle(group); !v.OK() {
+	return d.requestObstacle(group, &Barrier{})
+}
+
+func (d *data) requestObstacle(group *Changefeed, kind *Barrier) Verdict {
+	if b, open := d.OpenGroupBarrier(group.ID); open {
+		return rejected(BarrierOpen, d.barrierFacts(b))
+	}
+	return d.obstacleOrOutage(group, kind)
+}
+
+func (d *data) obstacleOrOutage(group *Changefeed, kind *Barrier) Verdict {
+	if v := d.lastingObstacle(group, kind); !v.OK() {
 		return v
 	}
-	f, outage := feedFacts(*group), d.BarrierOutage(group)
+	f, outage := feedFacts(*group), d.outageFor(group, kind)
 	f.Table = outage.Subject
 	switch outage.Code { //nolint:exhaustive // no other code is an outage
 	case CancelShardFailing:
@@ -68,7 +87,9 @@ func (d *data) RequestObstacle(group *Changefeed) Verdict {
 
 // BarrierOutage returns the outage that keeps a running group's barriers from completing, or the zero value. It reads the group's
 // workers and its absent shards.
-func (d *data) BarrierOutage(group *Changefeed) Cancellation {
+func (d *data) BarrierOutage(group *Changefeed) Cancellation { return d.outageFor(group, &Barrier{}) }
+
+func (d *data) outageFor(group *Changefeed, kind *Barrier) Cancellation {
 	if !d.avoidsHopelessBarriers() {
 		return Cancellation{}
 	}
@@ -76,7 +97,7 @@ func (d *data) BarrierOutage(group *Changefeed) Cancellation {
 	placeableMS, hasWorker, hasActor := group.ResumedMS, false, false
 	for n := range d.Workers(group.Name) {
 		if !n.ended() {
-			placeableMS, hasWorker, hasActor = max(placeableMS, n.RegisteredMS), true, hasActor || n.Barriers == BarriersAct
+			placeableMS, hasWorker, hasActor = max(placeableMS, n.RegisteredMS), true, hasActor || n.Supports(kind) == BarriersAct
 		}
 	}
 	for row := range d.AbsentDispatchers(group.ID) {
@@ -88,7 +109,7 @@ func (d *data) BarrierOutage(group *Changefeed) Cancellation {
 		}
 	}
 	// Without any worker, a barrier stops nobody, and the next worker may well have the action.
-	if group.HasAction && hasWorker && !hasActor {
+	if group.hasActionFor(kind) && hasWorker && !hasActor {
 		return Cancellation{Code: CancelNoAction}
 	}
 	return Cancellation{}
@@ -121,7 +142,7 @@ func (s *State) cancelForOutage(b Barrier, x entryContext) {
 		return
 	}
 	group, _ := s.ChangefeedByID(b.Key.Changefeed)
-	if outage := s.BarrierOutage(&group); outage.Code != 0 {
+	if outage := s.outageFor(&group, &b); outage.Code != 0 {
 		s.cancelGroupBarrier(b, outage, x)
 	}
 }

@@ -12,6 +12,10 @@ func groupBarrierSentences() map[Reason]func(Facts) explanation {
 				return says("group %s cannot have a barrier", f.Changefeed).because("%s", f.Detail).
 					next("start a worker that has the action; if it was removed on purpose, run: weir group update %s --clear-action", f.Changefeed)
 			}
+			if f.Detail == noCheckpoints {
+				return says("worker %s does not support checkpoints", f.Node).because("%s", f.Detail).
+					next("restart it with a current library")
+			}
 			if f.Node == "" {
 				return says("group %s cannot have a barrier", f.Changefeed).because("%s", f.Detail)
 			}

@@ -23,6 +23,7 @@ type CreateGroup struct {
 	MaxPerWorker uint32
 	Protected    bool
 	Tolerance    Tolerance
+	Interval     CheckpointInterval
 }
 
 func (m *CreateGroup) apply(s *State, x entryContext) Verdict {
@@ -39,8 +40,10 @@ func (m *CreateGroup) apply(s *State, x entryContext) Verdict {
 		CreatedAt: x.index, StatusAt: x.index, StatusBy: x.by, Placement: m.Placement, Group: spec, MaxPerWorker: m.MaxPerWorker,
 		Protected: m.Protected, Tolerance: m.Tolerance,
 	}
+	s.changeInterval(&group, m.Interval)
 	s.setChangefeed(group)
 	s.recordAction(group)
+	s.adoptInterval(group.Name)
 	for i := range int(m.Count) {
 		s.addShard(group, strconv.Itoa(i), x)
 	}
@@ -63,6 +66,9 @@ func (m *CreateGroup) admissible(s *State) Verdict {
 		return v
 	}
 	if v := s.checkGroupRules(m.Placement, m.MaxPerWorker, m.Protected, m.Tolerance); !v.OK() {
+		return v
+	}
+	if v := s.checkInterval(m.Interval); !v.OK() {
 		return v
 	}
 	if old, taken := s.ChangefeedOrGroup(m.Name); taken {
@@ -201,12 +207,17 @@ type UpdateGroup struct {
 	MaxPerWorker uint32
 	Protected    bool
 	Tolerance    Tolerance
-	// ClearAction clears [Changefeed.HasAction], so that barriers complete without an action.
+	// ClearAction clears the record of each action that no live worker has, so that barriers complete without it.
 	ClearAction bool
+	// Interval replaces the group's if it is set.
+	Interval CheckpointInterval
 }
 
 func (m *UpdateGroup) apply(s *State, _ entryContext) Verdict {
 	if v := s.checkGroupRules(m.Placement, m.MaxPerWorker, m.Protected, m.Tolerance); !v.OK() {
+		return v
+	}
+	if v := s.checkInterval(m.Interval); !v.OK() {
 		return v
 	}
 	if m.ClearAction {
@@ -216,7 +227,10 @@ func (m *UpdateGroup) apply(s *State, _ entryContext) Verdict {
 	}
 	group, v := s.groupNamed(m.Name)
 	if v.OK() {
-		group.HasAction = group.HasAction && !m.ClearAction
+		if m.ClearAction {
+			group.HasAction, group.Checkpoints.HasAction = s.actionsOfWorkers(m.Name)
+		}
+		s.changeInterval(&group, m.Interval)
 		group.Placement, group.MaxPerWorker, group.Protected, group.Tolerance = m.Placement, m.MaxPerWorker, m.Protected, m.Tolerance
 		s.setChangefeed(group)
 	}

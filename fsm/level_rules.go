@@ -149,3 +149,6 @@ func (d *data) codesCancellations() bool { return d.atRecordedLevel(Level9) }
 
 // Before, a new named shard held the watermark from its addition on, so a steady flow of them froze it.
 func (d *data) advancesPastNewShards() bool { return d.atRecordedLevel(Level9) }
+
+// Before, the value of an arrival had at most 256 bytes.
+func (d *data) allowsLargeValues() bool { return d.atRecordedLevel(Level9) }

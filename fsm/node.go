@@ -145,7 +145,7 @@ func (m *RegisterNode) apply(s *State, x entryContext) Verdict {
 		ClockClass: m.ClockClass, Protocol: m.Protocol, BootID: m.BootID, LockDevice: m.LockDevice, LockInode: m.LockInode,
 		Draining: old.Draining, DrainSince: old.DrainSince, DrainBy: old.DrainBy, DrainFrom: old.DrainFrom,
 		NodeSettings: settings, Group: m.Group, WarmUpMS: m.WarmUpMS, Resizable: m.Resizable, Receipts: m.Receipts, FailsafeMS: m.FailsafeMS,
-		Barriers: m.Barriers,
+		Barriers: m.Barriers, Checkpoints: m.Checkpoints, CheckpointEveryMS: m.CheckpointEveryMS,
 	}
 	s.setNode(n)
 	s.noteBarrierSupport(&n, x)

@@ -51,6 +51,9 @@ type Node struct {
 	Receipts   bool
 	FailsafeMS uint32
 	Barriers   BarrierSupport
+	// Checkpoints is Barriers for checkpoints, and CheckpointEveryMS the interval that the worker proposes. Both are zero below level 9.
+	Checkpoints       BarrierSupport
+	CheckpointEveryMS uint64
 }
 
 // Server is a control-plane server as it announced itself.
@@ -135,6 +138,7 @@ type Changefeed struct {
 	// the watermark while shards are being added; see watermark.go. All three are zero below level 9.
 	HasAction          bool
 	ResumedMS, Reached uint64
+	Checkpoints        Checkpoints
 }
 
 // Table is a table of a changefeed, or a shard of a group.
@@ -327,6 +331,8 @@ type Barrier struct {
 	Token        Epoch
 	Watermark    uint64
 	Cancellation Cancellation
+	// Checkpoint means that the shards do not wait; see group_checkpoint.go. Watermark is then the group's at the opening.
+	Checkpoint bool
 }
 
 // Request is a verdict that is retained to deduplicate retries.

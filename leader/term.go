@@ -114,6 +114,7 @@ func (r *leaderTerm) loops() []func(context.Context) error {
 		r.watchdog.watch("watermark", r.watermarkLoop),
 		r.watchdog.watch("barrier poll", r.barrierPollLoop),
 		r.watchdog.watch("sync point", r.syncPointLoop),
+		r.watchdog.watch("checkpoint", r.checkpointLoop),
 		r.watchdog.watch("drain", r.drainLoop),
 		r.watchdog.watch("worker removal", r.workerRemovalLoop),
 		r.watchdog.watch("straggler", r.stragglerLoop),

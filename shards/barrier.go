@@ -7,7 +7,8 @@ import (
 	"github.com/weir-project/weir/shards/internal/worker"
 )
 
-// Barrier is a point at which all shards of a group have stopped; see Config.OnBarrier.
+// Barrier is a point at which all shards of a group have stopped, or for a checkpoint, which each has passed. See Config.OnBarrier and
+// Config.OnCheckpoint.
 type Barrier struct {
 	// Name is the one with which a client or a shard has opened the barrier.
 	Name string
@@ -20,7 +21,8 @@ type Barrier struct {
 	// Sequence is the barrier's number in its group, and is the same in every attempt. Canceled barriers leave gaps. It goes back when
 	// the cluster is restored or the group is created again, so only Token can fence.
 	Sequence uint64
-	// Watermark is the group's watermark when the action first began. Every shard had reached it. It is 0 below feature level 9.
+	// Watermark is the group's watermark when the action first began. Every shard had reached it. For a checkpoint it
+	// is that at the opening, so the values cover it. It is 0 below feature level 9.
 	Watermark int64
 }
 
@@ -43,10 +45,11 @@ var ErrBarrierCanceled = worker.ErrBarrierCanceled
 func (s *Shard) Barriers() <-chan string { return s.state().Barriers() }
 
 // Arrive reports that the shard has reached a barrier, and waits until all other shards have, and the group's action has succeeded.
+// At a checkpoint, it returns nil as soon as it has the value, and the shard continues.
 //
 // Arrive first waits for the shard's open transactions of package shardsql, and holds later ones back. It therefore fails with the context
 // of such a transaction. The handler must stop any other writes itself. Arrive then calls value, which may only read, and may be nil. Its
-// result is for the action and for clients, such as the shard's offset. That has at most 256 bytes of UTF-8, and must not be a secret.
+// result is for the action and for clients, such as the shard's offset. That has at most 4 KiB of UTF-8, and must not be a secret.
 //
 // If the barrier is not open, Arrive opens it, and each other shard has to find it in its own stream. Commit an offset beyond such a
 // barrier only after Arrive has returned nil, so that a successor finds it too. Arrive returns at once for a barrier that has completed;
@@ -66,11 +69,16 @@ func (s *Shard) Arrive(ctx context.Context, name string, value func(context.Cont
 // Each new handler holds the watermark until it has reported a higher number, so call Advance at the start too, and while there is no work.
 func (s *Shard) Advance(number int64) { s.state().Advance(number) }
 
-func (c Config) barrierSupport() fsm.BarrierSupport {
+// action is the type of Config.OnBarrier and Config.OnCheckpoint.
+type action = func(context.Context, *Shard, Barrier) error
+
+func (c Config) usesCheckpoints() bool { return c.OnCheckpoint != nil || c.CheckpointEvery != 0 }
+
+func (c Config) supportWith(act action) fsm.BarrierSupport {
 	switch {
 	case c.NoBarriers:
 		return 0
-	case c.OnBarrier != nil:
+	case act != nil:
 		return fsm.BarriersAct
 	default:
 		return fsm.BarriersArrive
@@ -87,10 +95,14 @@ func (c Config) useBarriers(w *worker.Worker) {
 			return c.BarrierCommitted(ctx, (*Shard)(s), name)
 		}
 	}
-	if c.OnBarrier == nil {
-		return
+	w.OnBarrier, w.OnCheckpoint = forWorker(c.OnBarrier), forWorker(c.OnCheckpoint)
+}
+
+func forWorker(act action) func(context.Context, *worker.Shard, *worker.Action) error {
+	if act == nil {
+		return nil
 	}
-	w.OnBarrier = func(ctx context.Context, s *worker.Shard, action *worker.Action) error {
+	return func(ctx context.Context, s *worker.Shard, action *worker.Action) error {
 		b := Barrier{
 			Name: action.Name, Arrivals: make([]Arrival, len(action.Arrivals)),
 			Token: action.Token, Sequence: action.Sequence, Watermark: int64(action.Watermark),
@@ -98,6 +110,6 @@ func (c Config) useBarriers(w *worker.Worker) {
 		for i, a := range action.Arrivals {
 			b.Arrivals[i] = Arrival{Shard: a.Shard, Count: int(a.Count), Value: a.Value}
 		}
-		return c.OnBarrier(ctx, (*Shard)(s), b)
+		return act(ctx, (*Shard)(s), b)
 	}
 }

@@ -85,6 +85,12 @@ type Config struct {
 	// OnBarrier is the group's action. When all shards have arrived at a barrier, one owner calls it, and the others wait until it has
 	// succeeded. It is called again after an error, and on another shard if that owner is lost, so write with shardsql.Once.
 	OnBarrier func(ctx context.Context, s *Shard, b Barrier) error
+	// OnCheckpoint is the action of the group's checkpoints. It is like OnBarrier, but runs in a goroutine of its own while all handlers
+	// work, including that of s. So rely only on b.Arrivals, and write with shardsql.Once, or conditionally on b.Token.
+	OnCheckpoint func(ctx context.Context, s *Shard, b Barrier) error
+	// CheckpointEvery, from 1 s to 24 hours, becomes the group's interval of checkpoints if the group has never had one. Afterwards,
+	// only weir group update --checkpoint-every changes or ends that.
+	CheckpointEvery time.Duration
 	// BarrierCommitted reports whether the store has the commit of a barrier's action; use shardsql.Committed. A worker with OnBarrier
 	// needs it for barriers in the stream. A shard passes such a barrier if this is true, and otherwise the shards meet and run the action.
 	BarrierCommitted func(ctx context.Context, s *Shard, name string) (bool, error)
@@ -161,6 +167,10 @@ func (c Config) Validate() error {
 		return advice.Errorf("the timeout of a warm-up is %v", c.WarmUpTimeout).Next("set it from 1ms to 10m")
 	case c.NoBarriers && (c.OnBarrier != nil || c.ArrivalValue != nil):
 		return errors.New("BARRIER_UNSUPPORTED: a service, or another worker with NoBarriers, cannot have OnBarrier or ArrivalValue")
+	case c.NoBarriers && c.usesCheckpoints():
+		return errors.New("BARRIER_UNSUPPORTED: a service, or another worker with NoBarriers, cannot have OnCheckpoint or CheckpointEvery")
+	case c.CheckpointEvery != 0 && (c.CheckpointEvery < fsm.MinCheckpointEveryMS*time.Millisecond || c.CheckpointEvery > fsm.MaxCheckpointEveryMS*time.Millisecond):
+		return advice.Errorf("the interval of checkpoints is %v", c.CheckpointEvery).Next("set it from 1s to 24h")
 	case c.StopGrace < 0 || c.MaxWrite < 0 || c.ProgressDeadline < 0:
 		return errors.New("the stop grace, the progress deadline and the maximum write time must not be negative")
 	}

@@ -157,7 +157,8 @@ func newWorker(ctx context.Context, dialer *groupDialer, handler Handler) (*work
 		Resizable: config.Resizable, Receipts: config.Receipts, Lock: exitproof.Identity{BootID: dialer.proof.bootID},
 		Dialer: dialer, Timing: timing, MinHeartbeat: timing.Heartbeat, MaxHeartbeat: config.maxHeartbeat(), WaitForName: waitForName,
 		Callee: "handler", Logger: config.Logger, Clock: config.Clock, Failsafe: config.Failsafe.Limit, Traffic: trafficReports(config.Traffic, w.Name),
-		Watchers: w.Watchers, LostState: w.LostState, HasPositions: w.HasPositions, Barriers: config.barrierSupport(),
+		Watchers: w.Watchers, LostState: w.LostState, HasPositions: w.HasPositions,
+		Barriers: config.supportWith(config.OnBarrier), Checkpoints: config.supportWith(config.OnCheckpoint), CheckpointEvery: config.CheckpointEvery,
 		NewWorkload: func(inc *noderuntime.Incarnation) noderuntime.Workload { return w.Workload(ctx, inc) },
 		Limits: noderuntime.Limits{
 			StopGrace: promptStop, StopDeadline: config.StopGrace + fence.EffectWait(config.MaxWrite, clock.Monotonic),

@@ -20,7 +20,16 @@ const (
 // RequestBarrier opens a barrier of a group, and waits for it like [Client.WaitBarrier]. A name that the group remembers means the
 // same barrier, so the call can be repeated. If that barrier had already ended, the result has EndedBeforeRequest set.
 func (c *Client) RequestBarrier(ctx context.Context, group, name string) (*weirv1.GroupBarrier, error) {
-	opened, err := c.OpenBarrier(ctx, &weirv1.RequestBarrierRequest{Group: group, Name: name})
+	return c.requestAndFollow(ctx, &weirv1.RequestBarrierRequest{Group: group, Name: name})
+}
+
+// RequestCheckpoint is [Client.RequestBarrier] for a checkpoint, at which no shard waits.
+func (c *Client) RequestCheckpoint(ctx context.Context, group, name string) (*weirv1.GroupBarrier, error) {
+	return c.requestAndFollow(ctx, &weirv1.RequestBarrierRequest{Group: group, Name: name, Checkpoint: true})
+}
+
+func (c *Client) requestAndFollow(ctx context.Context, req *weirv1.RequestBarrierRequest) (*weirv1.GroupBarrier, error) {
+	opened, err := c.OpenBarrier(ctx, req)
 	if err != nil {
 		return nil, err
 	}

@@ -12,6 +12,7 @@ import (
 
 // RequestBarrier implements weir.v1.
 func (s *Server) RequestBarrier(ctx context.Context, req *weirv1.RequestBarrierRequest) (*weirv1.RequestBarrierResponse, error) {
+	s.awaitTurn(ctx, req)
 	v, err := s.mutate(ctx, req)
 	if err != nil {
 		return nil, err
@@ -19,6 +20,26 @@ func (s *Server) RequestBarrier(ctx context.Context, req *weirv1.RequestBarrierR
 	barrier := s.barrierOfVerdict(ctx, v)
 	barrier.EndedBeforeRequest = v.Facts.Detail == fsm.BarrierEnded.String()
 	return &weirv1.RequestBarrierResponse{Header: s.verdictHeader(v), Barrier: barrier}, nil
+}
+
+// turnWaitMS is how long a request waits for one of the interval's checkpoints, if the caller's deadline allows.
+const turnWaitMS = 30_000
+
+// awaitTurn holds a request back while one of the interval's checkpoints is open, since a client cannot aim at the gaps between those.
+// It is best effort: the proposal that follows meets any error again.
+func (s *Server) awaitTurn(ctx context.Context, req *weirv1.RequestBarrierRequest) {
+	hasTurn := func(view *fsm.View, group *fsm.Changefeed) bool {
+		if b, _ := view.OpenGroupBarrier(group.ID); !b.OfInterval() {
+			return true
+		}
+		b, _ := view.GroupBarrierNamed(group, req.GetName())
+		return b.Begun() || b.Result == fsm.BarrierWritten // a retry, which opens nothing
+	}
+	if view, ok := s.host.Applied(); ok {
+		if group, found := view.Group(req.GetGroup()); found && !hasTurn(view, &group) {
+			_, _, _, _ = s.awaitGroup(ctx, &weirv1.GetGroupBarrierRequest{Group: req.GetGroup(), WaitMs: turnWaitMS}, hasTurn) //nolint:dogsled // see above
+		}
+	}
 }
 
 // CancelBarrier implements weir.v1.

@@ -63,7 +63,7 @@ func (s *Server) Register(ctx context.Context, req *weirv1.RegisterRequest) (*we
 		Header: s.verdictHeader(v), Cluster: view.Meta().Cluster, Incarnation: uint64(v.Facts.Incarnation),
 		LeaseMs: v.Facts.LeaseMS, TickMs: uint32(s.config.Tick.Milliseconds()),
 		HeartbeatMs: uint32(s.config.Heartbeat.Milliseconds()), Group: req.GetGroup(), FailsafeMs: node.FailsafeMS,
-		Barriers: node.Barriers != 0,
+		Barriers: node.Barriers != 0, Checkpoints: node.Checkpoints != 0,
 	}, nil
 }
 

@@ -180,9 +180,11 @@ type GroupBarrier struct {
 	// values are those of that earlier time.
 	EndedBeforeRequest bool `protobuf:"varint,22,opt,name=ended_before_request,json=endedBeforeRequest,proto3" json:"ended_before_request,omitempty"`
 	// Why it was canceled, for programs: "on_request", "deadline", "group_paused", "shard_parked", "shard_fatal_error", "shard_failing",
-	// "shard_unowned", "worker_unsupported", "no_worker_has_action", "no_shards", "too_many_shards" or "cluster_restored". It is empty
-	// if that happened below feature level 9.
-	CancelCode    string `protobuf:"bytes,23,opt,name=cancel_code,json=cancelCode,proto3" json:"cancel_code,omitempty"`
+	// "shard_unowned", "worker_unsupported", "no_worker_has_action", "no_shards", "too_many_shards", "cluster_restored",
+	// "values_too_large" or "superseded". It is empty if that happened below feature level 9.
+	CancelCode string `protobuf:"bytes,23,opt,name=cancel_code,json=cancelCode,proto3" json:"cancel_code,omitempty"`
+	// It is a checkpoint, so no shard waits for it.
+	Checkpoint    bool `protobuf:"varint,24,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -376,6 +378,13 @@ func (x *GroupBarrier) GetCancelCode() string {
 		return x.CancelCode
 	}
 	return ""
+}
+
+func (x *GroupBarrier) GetCheckpoint() bool {
+	if x != nil {
+		return x.Checkpoint
+	}
+	return false
 }
 
 // MissingShard is a shard that has not arrived at a barrier.
@@ -622,7 +631,9 @@ type RequestBarrierRequest struct {
 	// that was canceled before its action began.
 	Name string `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
 	// The barrier is canceled unless its action begins within this time. At most 24 hours; 0 selects the policy's barrier deadline.
-	TimeoutMs     uint64 `protobuf:"varint,4,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
+	TimeoutMs uint64 `protobuf:"varint,4,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
+	// Request a checkpoint, at which the shards do not wait. Its name must not begin with "interval-".
+	Checkpoint    bool `protobuf:"varint,5,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -683,6 +694,13 @@ func (x *RequestBarrierRequest) GetTimeoutMs() uint64 {
 		return x.TimeoutMs
 	}
 	return 0
+}
+
+func (x *RequestBarrierRequest) GetCheckpoint() bool {
+	if x != nil {
+		return x.Checkpoint
+	}
+	return false
 }
 
 // RequestBarrierResponse holds the barrier, which is usually still open.
@@ -1238,7 +1256,7 @@ var File_weir_v1_group_barriers_proto protoreflect.FileDescriptor
 
 const file_weir_v1_group_barriers_proto_rawDesc = "" +
 	"\n" +
-	"\x1cweir/v1/group_barriers.proto\x12\aweir.v1\x1a\x16weir/v1/barriers.proto\x1a\x14weir/v1/common.proto\"\xaa\x06\n" +
+	"\x1cweir/v1/group_barriers.proto\x12\aweir.v1\x1a\x16weir/v1/barriers.proto\x1a\x14weir/v1/common.proto\"\xca\x06\n" +
 	"\fGroupBarrier\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -1265,7 +1283,10 @@ const file_weir_v1_group_barriers_proto_rawDesc = "" +
 	"timeout_ms\x18\x15 \x01(\x04R\ttimeoutMs\x120\n" +
 	"\x14ended_before_request\x18\x16 \x01(\bR\x12endedBeforeRequest\x12\x1f\n" +
 	"\vcancel_code\x18\x17 \x01(\tR\n" +
-	"cancelCode\"z\n" +
+	"cancelCode\x12\x1e\n" +
+	"\n" +
+	"checkpoint\x18\x18 \x01(\bR\n" +
+	"checkpoint\"z\n" +
 	"\fMissingShard\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\tR\x05shard\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x10\n" +
@@ -1283,13 +1304,16 @@ const file_weir_v1_group_barriers_proto_rawDesc = "" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x10\n" +
 	"\x03why\x18\x03 \x01(\tR\x03why\x12\x16\n" +
 	"\x06detail\x18\x04 \x01(\tR\x06detail\x12!\n" +
-	"\funchanged_ms\x18\x05 \x01(\x04R\vunchangedMs\"\x90\x01\n" +
+	"\funchanged_ms\x18\x05 \x01(\x04R\vunchangedMs\"\xb0\x01\n" +
 	"\x15RequestBarrierRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x12\n" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
-	"timeout_ms\x18\x04 \x01(\x04R\ttimeoutMs\"z\n" +
+	"timeout_ms\x18\x04 \x01(\x04R\ttimeoutMs\x12\x1e\n" +
+	"\n" +
+	"checkpoint\x18\x05 \x01(\bR\n" +
+	"checkpoint\"z\n" +
 	"\x16RequestBarrierResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12/\n" +
 	"\abarrier\x18\x02 \x01(\v2\x15.weir.v1.GroupBarrierR\abarrier\"\x9d\x01\n" +

@@ -140,9 +140,13 @@ type Group struct {
 	// Up to ten shards with the highest lags, highest first. Not set in watches.
 	HighestLags []*GroupLag `protobuf:"bytes,30,rep,name=highest_lags,json=highestLags,proto3" json:"highest_lags,omitempty"`
 	// A worker has declared an action, so no barrier completes without one. See UpdateGroupRequest.clear_action.
-	HasAction     bool `protobuf:"varint,31,opt,name=has_action,json=hasAction,proto3" json:"has_action,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	HasAction bool `protobuf:"varint,31,opt,name=has_action,json=hasAction,proto3" json:"has_action,omitempty"`
+	// The same for checkpoints.
+	HasCheckpointAction bool `protobuf:"varint,32,opt,name=has_checkpoint_action,json=hasCheckpointAction,proto3" json:"has_checkpoint_action,omitempty"`
+	// The interval at which the leader opens checkpoints, from 1 s to 24 hours; 0 for none.
+	CheckpointEveryMs uint64 `protobuf:"varint,33,opt,name=checkpoint_every_ms,json=checkpointEveryMs,proto3" json:"checkpoint_every_ms,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Group) Reset() {
@@ -390,6 +394,20 @@ func (x *Group) GetHasAction() bool {
 		return x.HasAction
 	}
 	return false
+}
+
+func (x *Group) GetHasCheckpointAction() bool {
+	if x != nil {
+		return x.HasCheckpointAction
+	}
+	return false
+}
+
+func (x *Group) GetCheckpointEveryMs() uint64 {
+	if x != nil {
+		return x.CheckpointEveryMs
+	}
+	return 0
 }
 
 // FailingShard is a shard that has a problem of its own.
@@ -990,8 +1008,10 @@ type CreateGroupRequest struct {
 	Protected bool `protobuf:"varint,7,opt,name=protected,proto3" json:"protected,omitempty"`
 	// As in Group.
 	MaxFailingShards *uint32 `protobuf:"varint,8,opt,name=max_failing_shards,json=maxFailingShards,proto3,oneof" json:"max_failing_shards,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// As in Group. If it is not set, the first worker that has an interval sets it.
+	CheckpointEveryMs *uint64 `protobuf:"varint,9,opt,name=checkpoint_every_ms,json=checkpointEveryMs,proto3,oneof" json:"checkpoint_every_ms,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *CreateGroupRequest) Reset() {
@@ -1076,6 +1096,13 @@ func (x *CreateGroupRequest) GetProtected() bool {
 func (x *CreateGroupRequest) GetMaxFailingShards() uint32 {
 	if x != nil && x.MaxFailingShards != nil {
 		return *x.MaxFailingShards
+	}
+	return 0
+}
+
+func (x *CreateGroupRequest) GetCheckpointEveryMs() uint64 {
+	if x != nil && x.CheckpointEveryMs != nil {
+		return *x.CheckpointEveryMs
 	}
 	return 0
 }
@@ -1389,10 +1416,13 @@ type UpdateGroupRequest struct {
 	Protected bool `protobuf:"varint,6,opt,name=protected,proto3" json:"protected,omitempty"`
 	// As in Group. To restore the default, name the field in update_fields and leave it unset.
 	MaxFailingShards *uint32 `protobuf:"varint,7,opt,name=max_failing_shards,json=maxFailingShards,proto3,oneof" json:"max_failing_shards,omitempty"`
-	// Clear Group.has_action, which is rejected while a live worker has the action. An empty update_fields then changes no rule.
-	ClearAction   bool `protobuf:"varint,8,opt,name=clear_action,json=clearAction,proto3" json:"clear_action,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Clear Group.has_action and has_checkpoint_action, each unless a live worker has that action. If that prevents any change, the request
+	// is rejected. An empty update_fields then changes no rule.
+	ClearAction bool `protobuf:"varint,8,opt,name=clear_action,json=clearAction,proto3" json:"clear_action,omitempty"`
+	// If it is set, it replaces the interval in Group, and 0 ends that. An empty update_fields then changes no rule.
+	CheckpointEveryMs *uint64 `protobuf:"varint,9,opt,name=checkpoint_every_ms,json=checkpointEveryMs,proto3,oneof" json:"checkpoint_every_ms,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *UpdateGroupRequest) Reset() {
@@ -1479,6 +1509,13 @@ func (x *UpdateGroupRequest) GetClearAction() bool {
 		return x.ClearAction
 	}
 	return false
+}
+
+func (x *UpdateGroupRequest) GetCheckpointEveryMs() uint64 {
+	if x != nil && x.CheckpointEveryMs != nil {
+		return *x.CheckpointEveryMs
+	}
+	return 0
 }
 
 // UpdateGroupResponse confirms the change.
@@ -2885,7 +2922,7 @@ var File_weir_v1_groups_proto protoreflect.FileDescriptor
 
 const file_weir_v1_groups_proto_rawDesc = "" +
 	"\n" +
-	"\x14weir/v1/groups.proto\x12\aweir.v1\x1a\x19weir/v1/changefeeds.proto\x1a\x14weir/v1/common.proto\x1a\x19weir/v1/dispatchers.proto\x1a\x1cweir/v1/group_barriers.proto\x1a\x16weir/v1/overview.proto\"\x94\t\n" +
+	"\x14weir/v1/groups.proto\x12\aweir.v1\x1a\x19weir/v1/changefeeds.proto\x1a\x14weir/v1/common.proto\x1a\x19weir/v1/dispatchers.proto\x1a\x1cweir/v1/group_barriers.proto\x1a\x16weir/v1/overview.proto\"\xf8\t\n" +
 	"\x05Group\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12,\n" +
@@ -2923,7 +2960,9 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\x0efailing_shards\x18\x1d \x03(\v2\x15.weir.v1.FailingShardR\rfailingShards\x124\n" +
 	"\fhighest_lags\x18\x1e \x03(\v2\x11.weir.v1.GroupLagR\vhighestLags\x12\x1d\n" +
 	"\n" +
-	"has_action\x18\x1f \x01(\bR\thasActionB\x15\n" +
+	"has_action\x18\x1f \x01(\bR\thasAction\x122\n" +
+	"\x15has_checkpoint_action\x18  \x01(\bR\x13hasCheckpointAction\x12.\n" +
+	"\x13checkpoint_every_ms\x18! \x01(\x04R\x11checkpointEveryMsB\x15\n" +
 	"\x13_max_failing_shards\"<\n" +
 	"\fFailingShard\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\tR\x05shard\x12\x16\n" +
@@ -2981,7 +3020,7 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\acursors\x18\x13 \x01(\tR\acursors\x12\x1a\n" +
 	"\x06lag_ms\x18\x14 \x01(\x04H\x00R\x05lagMs\x88\x01\x01\x12\x1b\n" +
 	"\tparked_at\x18\x15 \x01(\x04R\bparkedAtB\t\n" +
-	"\a_lag_ms\"\xd8\x02\n" +
+	"\a_lag_ms\"\xa5\x03\n" +
 	"\x12CreateGroupRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -2990,8 +3029,10 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\tplacement\x18\x05 \x01(\v2\x17.weir.v1.PlacementRulesR\tplacement\x121\n" +
 	"\x15max_shards_per_worker\x18\x06 \x01(\rR\x12maxShardsPerWorker\x12\x1c\n" +
 	"\tprotected\x18\a \x01(\bR\tprotected\x121\n" +
-	"\x12max_failing_shards\x18\b \x01(\rH\x00R\x10maxFailingShards\x88\x01\x01B\x15\n" +
-	"\x13_max_failing_shards\"V\n" +
+	"\x12max_failing_shards\x18\b \x01(\rH\x00R\x10maxFailingShards\x88\x01\x01\x123\n" +
+	"\x13checkpoint_every_ms\x18\t \x01(\x04H\x01R\x11checkpointEveryMs\x88\x01\x01B\x15\n" +
+	"\x13_max_failing_shardsB\x16\n" +
+	"\x14_checkpoint_every_ms\"V\n" +
 	"\x13CreateGroupResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\"t\n" +
@@ -3010,7 +3051,7 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\x12ListGroupsResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12&\n" +
 	"\x06groups\x18\x02 \x03(\v2\x0e.weir.v1.GroupR\x06groups\x12&\n" +
-	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"\xf2\x02\n" +
+	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"\xbf\x03\n" +
 	"\x12UpdateGroupRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x125\n" +
@@ -3019,8 +3060,10 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\x15max_shards_per_worker\x18\x05 \x01(\rR\x12maxShardsPerWorker\x12\x1c\n" +
 	"\tprotected\x18\x06 \x01(\bR\tprotected\x121\n" +
 	"\x12max_failing_shards\x18\a \x01(\rH\x00R\x10maxFailingShards\x88\x01\x01\x12!\n" +
-	"\fclear_action\x18\b \x01(\bR\vclearActionB\x15\n" +
-	"\x13_max_failing_shards\"F\n" +
+	"\fclear_action\x18\b \x01(\bR\vclearAction\x123\n" +
+	"\x13checkpoint_every_ms\x18\t \x01(\x04H\x01R\x11checkpointEveryMs\x88\x01\x01B\x15\n" +
+	"\x13_max_failing_shardsB\x16\n" +
+	"\x14_checkpoint_every_ms\"F\n" +
 	"\x13UpdateGroupResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\"\xb8\x01\n" +
 	"\x13ChangeShardsRequest\x12.\n" +

@@ -539,9 +539,13 @@ type RegisterRequest struct {
 	// shard at its store before it reports the shard as running.
 	FailsafeMs uint32 `protobuf:"varint,19,opt,name=failsafe_ms,json=failsafeMs,proto3" json:"failsafe_ms,omitempty"`
 	// What the worker does at its group's barriers. While a live worker has not set it, the group can have none.
-	Barriers      BarrierSupport `protobuf:"varint,20,opt,name=barriers,proto3,enum=weir.v1.BarrierSupport" json:"barriers,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Barriers BarrierSupport `protobuf:"varint,20,opt,name=barriers,proto3,enum=weir.v1.BarrierSupport" json:"barriers,omitempty"`
+	// The same for checkpoints, whose action is another. Below feature level 9, ARRIVES is not recorded, and ACTS is rejected.
+	Checkpoints BarrierSupport `protobuf:"varint,21,opt,name=checkpoints,proto3,enum=weir.v1.BarrierSupport" json:"checkpoints,omitempty"`
+	// Becomes the group's interval of checkpoints, if the group has never had one.
+	CheckpointEveryMs uint64 `protobuf:"varint,22,opt,name=checkpoint_every_ms,json=checkpointEveryMs,proto3" json:"checkpoint_every_ms,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *RegisterRequest) Reset() {
@@ -714,6 +718,20 @@ func (x *RegisterRequest) GetBarriers() BarrierSupport {
 	return BarrierSupport_BARRIER_SUPPORT_UNSPECIFIED
 }
 
+func (x *RegisterRequest) GetCheckpoints() BarrierSupport {
+	if x != nil {
+		return x.Checkpoints
+	}
+	return BarrierSupport_BARRIER_SUPPORT_UNSPECIFIED
+}
+
+func (x *RegisterRequest) GetCheckpointEveryMs() uint64 {
+	if x != nil {
+		return x.CheckpointEveryMs
+	}
+	return 0
+}
+
 // RegisterResponse holds the incarnation and the lease that it must use.
 type RegisterResponse struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
@@ -729,7 +747,9 @@ type RegisterResponse struct {
 	// The failsafe limit that the cluster has recorded. If it is 0, the worker must stop with its lease.
 	FailsafeMs uint32 `protobuf:"varint,8,opt,name=failsafe_ms,json=failsafeMs,proto3" json:"failsafe_ms,omitempty"`
 	// The cluster has recorded the worker's support for barriers. Otherwise the worker must send no barrier report.
-	Barriers      bool `protobuf:"varint,9,opt,name=barriers,proto3" json:"barriers,omitempty"`
+	Barriers bool `protobuf:"varint,9,opt,name=barriers,proto3" json:"barriers,omitempty"`
+	// The cluster has recorded the worker's support for checkpoints. A value may then have 4096 bytes instead of 256.
+	Checkpoints   bool `protobuf:"varint,10,opt,name=checkpoints,proto3" json:"checkpoints,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -823,6 +843,13 @@ func (x *RegisterResponse) GetFailsafeMs() uint32 {
 func (x *RegisterResponse) GetBarriers() bool {
 	if x != nil {
 		return x.Barriers
+	}
+	return false
+}
+
+func (x *RegisterResponse) GetCheckpoints() bool {
+	if x != nil {
+		return x.Checkpoints
 	}
 	return false
 }
@@ -2799,8 +2826,10 @@ type BarrierOrder struct {
 	Watermark int64  `protobuf:"varint,14,opt,name=watermark,proto3" json:"watermark,omitempty"`
 	// For the action: the tokens of the group's current placements in ascending order, and the last token that the cluster has issued.
 	// Any other token of the group up to newest_token is that of a former owner.
-	OwnerTokens   []uint64 `protobuf:"varint,15,rep,packed,name=owner_tokens,json=ownerTokens,proto3" json:"owner_tokens,omitempty"`
-	NewestToken   uint64   `protobuf:"varint,16,opt,name=newest_token,json=newestToken,proto3" json:"newest_token,omitempty"`
+	OwnerTokens []uint64 `protobuf:"varint,15,rep,packed,name=owner_tokens,json=ownerTokens,proto3" json:"owner_tokens,omitempty"`
+	NewestToken uint64   `protobuf:"varint,16,opt,name=newest_token,json=newestToken,proto3" json:"newest_token,omitempty"`
+	// The barrier is a checkpoint: a shard continues as soon as it has arrived, and any running placement may get the action.
+	Checkpoint    bool `protobuf:"varint,17,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2945,6 +2974,13 @@ func (x *BarrierOrder) GetNewestToken() uint64 {
 		return x.NewestToken
 	}
 	return 0
+}
+
+func (x *BarrierOrder) GetCheckpoint() bool {
+	if x != nil {
+		return x.Checkpoint
+	}
+	return false
 }
 
 // TableMove gives the names under which the changefeed replicates a table before and after a barrier.
@@ -3738,7 +3774,7 @@ var File_weir_v1_session_proto protoreflect.FileDescriptor
 
 const file_weir_v1_session_proto_rawDesc = "" +
 	"\n" +
-	"\x15weir/v1/session.proto\x12\aweir.v1\x1a\x16weir/v1/barriers.proto\x1a\x14weir/v1/common.proto\x1a\x19weir/v1/dispatchers.proto\x1a\x14weir/v1/tables.proto\"\xd2\x05\n" +
+	"\x15weir/v1/session.proto\x12\aweir.v1\x1a\x16weir/v1/barriers.proto\x1a\x14weir/v1/common.proto\x1a\x19weir/v1/dispatchers.proto\x1a\x14weir/v1/tables.proto\"\xbd\x06\n" +
 	"\x0fRegisterRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x12\n" +
@@ -3765,10 +3801,12 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\breceipts\x18\x12 \x01(\bR\breceipts\x12\x1f\n" +
 	"\vfailsafe_ms\x18\x13 \x01(\rR\n" +
 	"failsafeMs\x123\n" +
-	"\bbarriers\x18\x14 \x01(\x0e2\x17.weir.v1.BarrierSupportR\bbarriers\x1a9\n" +
+	"\bbarriers\x18\x14 \x01(\x0e2\x17.weir.v1.BarrierSupportR\bbarriers\x129\n" +
+	"\vcheckpoints\x18\x15 \x01(\x0e2\x17.weir.v1.BarrierSupportR\vcheckpoints\x12.\n" +
+	"\x13checkpoint_every_ms\x18\x16 \x01(\x04R\x11checkpointEveryMs\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa9\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xcb\x02\n" +
 	"\x10RegisterResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12 \n" +
@@ -3779,7 +3817,9 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\x05group\x18\a \x01(\tR\x05group\x12\x1f\n" +
 	"\vfailsafe_ms\x18\b \x01(\rR\n" +
 	"failsafeMs\x12\x1a\n" +
-	"\bbarriers\x18\t \x01(\bR\bbarriers\"x\n" +
+	"\bbarriers\x18\t \x01(\bR\bbarriers\x12 \n" +
+	"\vcheckpoints\x18\n" +
+	" \x01(\bR\vcheckpoints\"x\n" +
 	"\x11PlacementPosition\x12\x1e\n" +
 	"\n" +
 	"dispatcher\x18\x01 \x01(\x04R\n" +
@@ -3950,7 +3990,7 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\boperator\x18\x04 \x01(\x04R\boperator\x12!\n" +
 	"\x04work\x18\x05 \x01(\v2\r.weir.v1.WorkR\x04work\x121\n" +
 	"\n" +
-	"stop_cause\x18\x06 \x01(\x0e2\x12.weir.v1.StopCauseR\tstopCause\"\xab\x04\n" +
+	"stop_cause\x18\x06 \x01(\x0e2\x12.weir.v1.StopCauseR\tstopCause\"\xcb\x04\n" +
 	"\fBarrierOrder\x12%\n" +
 	"\x03key\x18\x01 \x01(\v2\x13.weir.v1.BarrierKeyR\x03key\x12.\n" +
 	"\x06action\x18\x02 \x01(\x0e2\x16.weir.v1.BarrierActionR\x06action\x12\x1e\n" +
@@ -3970,7 +4010,10 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\x05token\x18\r \x01(\x04R\x05token\x12\x1c\n" +
 	"\twatermark\x18\x0e \x01(\x03R\twatermark\x12!\n" +
 	"\fowner_tokens\x18\x0f \x03(\x04R\vownerTokens\x12!\n" +
-	"\fnewest_token\x18\x10 \x01(\x04R\vnewestToken\"r\n" +
+	"\fnewest_token\x18\x10 \x01(\x04R\vnewestToken\x12\x1e\n" +
+	"\n" +
+	"checkpoint\x18\x11 \x01(\bR\n" +
+	"checkpoint\"r\n" +
 	"\tTableMove\x12\x1b\n" +
 	"\tsource_id\x18\x01 \x01(\rR\bsourceId\x12%\n" +
 	"\x04from\x18\x02 \x01(\v2\x11.weir.v1.TableRefR\x04from\x12!\n" +
@@ -4159,83 +4202,84 @@ var file_weir_v1_session_proto_depIdxs = []int32{
 	44, // 0: weir.v1.RegisterRequest.header:type_name -> weir.v1.RequestHeader
 	43, // 1: weir.v1.RegisterRequest.labels:type_name -> weir.v1.RegisterRequest.LabelsEntry
 	0,  // 2: weir.v1.RegisterRequest.barriers:type_name -> weir.v1.BarrierSupport
-	45, // 3: weir.v1.RegisterResponse.header:type_name -> weir.v1.ResponseHeader
-	46, // 4: weir.v1.PlacementPosition.position:type_name -> weir.v1.Position
-	44, // 5: weir.v1.GoodbyeRequest.header:type_name -> weir.v1.RequestHeader
-	9,  // 6: weir.v1.GoodbyeRequest.stopped:type_name -> weir.v1.PlacementPosition
-	45, // 7: weir.v1.GoodbyeResponse.header:type_name -> weir.v1.ResponseHeader
-	44, // 8: weir.v1.ReportExitRequest.header:type_name -> weir.v1.RequestHeader
-	45, // 9: weir.v1.ReportExitResponse.header:type_name -> weir.v1.ResponseHeader
-	46, // 10: weir.v1.Crew.minimum:type_name -> weir.v1.Position
-	47, // 11: weir.v1.Heartbeat.progress:type_name -> weir.v1.Progress
-	15, // 12: weir.v1.Heartbeat.crews:type_name -> weir.v1.Crew
-	18, // 13: weir.v1.Heartbeat.traffic:type_name -> weir.v1.Traffic
-	17, // 14: weir.v1.Heartbeat.watchers:type_name -> weir.v1.Watchers
-	19, // 15: weir.v1.Traffic.unreached:type_name -> weir.v1.Unreached
-	9,  // 16: weir.v1.PlacementReport.placement:type_name -> weir.v1.PlacementPosition
-	1,  // 17: weir.v1.PlacementReport.what:type_name -> weir.v1.ReportKind
-	48, // 18: weir.v1.PlacementReport.parts:type_name -> weir.v1.ErrorParts
-	20, // 19: weir.v1.Report.reports:type_name -> weir.v1.PlacementReport
-	46, // 20: weir.v1.BarrierKey.at:type_name -> weir.v1.Position
-	23, // 21: weir.v1.BarrierReport.key:type_name -> weir.v1.BarrierKey
-	2,  // 22: weir.v1.BarrierReport.what:type_name -> weir.v1.BarrierSaid
-	22, // 23: weir.v1.BarrierReport.pairs:type_name -> weir.v1.Pair
-	46, // 24: weir.v1.BarrierReport.earlier:type_name -> weir.v1.Position
-	49, // 25: weir.v1.BarrierReport.spec:type_name -> weir.v1.BarrierSpec
-	33, // 26: weir.v1.BarrierReport.traces:type_name -> weir.v1.TableTrace
-	24, // 27: weir.v1.BarrierReports.reports:type_name -> weir.v1.BarrierReport
-	22, // 28: weir.v1.PairList.pairs:type_name -> weir.v1.Pair
-	14, // 29: weir.v1.SessionRequest.hello:type_name -> weir.v1.Hello
-	16, // 30: weir.v1.SessionRequest.heartbeat:type_name -> weir.v1.Heartbeat
-	21, // 31: weir.v1.SessionRequest.report:type_name -> weir.v1.Report
-	26, // 32: weir.v1.SessionRequest.list:type_name -> weir.v1.PairList
-	25, // 33: weir.v1.SessionRequest.barrier_reports:type_name -> weir.v1.BarrierReports
-	50, // 34: weir.v1.Work.span:type_name -> weir.v1.Span
-	46, // 35: weir.v1.Work.start:type_name -> weir.v1.Position
-	46, // 36: weir.v1.Work.sync_point_after:type_name -> weir.v1.Position
-	46, // 37: weir.v1.Work.origin:type_name -> weir.v1.Position
-	31, // 38: weir.v1.Work.barrier:type_name -> weir.v1.BarrierOrder
-	3,  // 39: weir.v1.Order.kind:type_name -> weir.v1.OrderKind
-	29, // 40: weir.v1.Order.work:type_name -> weir.v1.Work
-	4,  // 41: weir.v1.Order.stop_cause:type_name -> weir.v1.StopCause
-	23, // 42: weir.v1.BarrierOrder.key:type_name -> weir.v1.BarrierKey
-	5,  // 43: weir.v1.BarrierOrder.action:type_name -> weir.v1.BarrierAction
-	22, // 44: weir.v1.BarrierOrder.pairs:type_name -> weir.v1.Pair
-	51, // 45: weir.v1.BarrierOrder.tables:type_name -> weir.v1.TableRef
-	51, // 46: weir.v1.BarrierOrder.spared:type_name -> weir.v1.TableRef
-	32, // 47: weir.v1.BarrierOrder.moves:type_name -> weir.v1.TableMove
-	52, // 48: weir.v1.BarrierOrder.arrivals:type_name -> weir.v1.Arrival
-	51, // 49: weir.v1.TableMove.from:type_name -> weir.v1.TableRef
-	51, // 50: weir.v1.TableMove.to:type_name -> weir.v1.TableRef
-	30, // 51: weir.v1.Orders.orders:type_name -> weir.v1.Order
-	31, // 52: weir.v1.Orders.barriers:type_name -> weir.v1.BarrierOrder
-	22, // 53: weir.v1.ReportedPair.pair:type_name -> weir.v1.Pair
-	1,  // 54: weir.v1.ReportedPair.what:type_name -> weir.v1.ReportKind
-	35, // 55: weir.v1.ReportAck.pairs:type_name -> weir.v1.ReportedPair
-	6,  // 56: weir.v1.BarrierAnswer.answers:type_name -> weir.v1.ReportAnswer
-	23, // 57: weir.v1.AskBarriers.key:type_name -> weir.v1.BarrierKey
-	46, // 58: weir.v1.Release.watermark:type_name -> weir.v1.Position
-	28, // 59: weir.v1.SessionResponse.ack:type_name -> weir.v1.Ack
-	34, // 60: weir.v1.SessionResponse.orders:type_name -> weir.v1.Orders
-	36, // 61: weir.v1.SessionResponse.report_ack:type_name -> weir.v1.ReportAck
-	39, // 62: weir.v1.SessionResponse.ask_list:type_name -> weir.v1.AskList
-	41, // 63: weir.v1.SessionResponse.close:type_name -> weir.v1.Close
-	37, // 64: weir.v1.SessionResponse.barrier_answer:type_name -> weir.v1.BarrierAnswer
-	38, // 65: weir.v1.SessionResponse.ask_barriers:type_name -> weir.v1.AskBarriers
-	40, // 66: weir.v1.SessionResponse.release:type_name -> weir.v1.Release
-	7,  // 67: weir.v1.NodeSession.Register:input_type -> weir.v1.RegisterRequest
-	10, // 68: weir.v1.NodeSession.Goodbye:input_type -> weir.v1.GoodbyeRequest
-	12, // 69: weir.v1.NodeSession.ReportExit:input_type -> weir.v1.ReportExitRequest
-	27, // 70: weir.v1.NodeSession.Session:input_type -> weir.v1.SessionRequest
-	8,  // 71: weir.v1.NodeSession.Register:output_type -> weir.v1.RegisterResponse
-	11, // 72: weir.v1.NodeSession.Goodbye:output_type -> weir.v1.GoodbyeResponse
-	13, // 73: weir.v1.NodeSession.ReportExit:output_type -> weir.v1.ReportExitResponse
-	42, // 74: weir.v1.NodeSession.Session:output_type -> weir.v1.SessionResponse
-	71, // [71:75] is the sub-list for method output_type
-	67, // [67:71] is the sub-list for method input_type
-	67, // [67:67] is the sub-list for extension type_name
-	67, // [67:67] is the sub-list for extension extendee
-	0,  // [0:67] is the sub-list for field type_name
+	0,  // 3: weir.v1.RegisterRequest.checkpoints:type_name -> weir.v1.BarrierSupport
+	45, // 4: weir.v1.RegisterResponse.header:type_name -> weir.v1.ResponseHeader
+	46, // 5: weir.v1.PlacementPosition.position:type_name -> weir.v1.Position
+	44, // 6: weir.v1.GoodbyeRequest.header:type_name -> weir.v1.RequestHeader
+	9,  // 7: weir.v1.GoodbyeRequest.stopped:type_name -> weir.v1.PlacementPosition
+	45, // 8: weir.v1.GoodbyeResponse.header:type_name -> weir.v1.ResponseHeader
+	44, // 9: weir.v1.ReportExitRequest.header:type_name -> weir.v1.RequestHeader
+	45, // 10: weir.v1.ReportExitResponse.header:type_name -> weir.v1.ResponseHeader
+	46, // 11: weir.v1.Crew.minimum:type_name -> weir.v1.Position
+	47, // 12: weir.v1.Heartbeat.progress:type_name -> weir.v1.Progress
+	15, // 13: weir.v1.Heartbeat.crews:type_name -> weir.v1.Crew
+	18, // 14: weir.v1.Heartbeat.traffic:type_name -> weir.v1.Traffic
+	17, // 15: weir.v1.Heartbeat.watchers:type_name -> weir.v1.Watchers
+	19, // 16: weir.v1.Traffic.unreached:type_name -> weir.v1.Unreached
+	9,  // 17: weir.v1.PlacementReport.placement:type_name -> weir.v1.PlacementPosition
+	1,  // 18: weir.v1.PlacementReport.what:type_name -> weir.v1.ReportKind
+	48, // 19: weir.v1.PlacementReport.parts:type_name -> weir.v1.ErrorParts
+	20, // 20: weir.v1.Report.reports:type_name -> weir.v1.PlacementReport
+	46, // 21: weir.v1.BarrierKey.at:type_name -> weir.v1.Position
+	23, // 22: weir.v1.BarrierReport.key:type_name -> weir.v1.BarrierKey
+	2,  // 23: weir.v1.BarrierReport.what:type_name -> weir.v1.BarrierSaid
+	22, // 24: weir.v1.BarrierReport.pairs:type_name -> weir.v1.Pair
+	46, // 25: weir.v1.BarrierReport.earlier:type_name -> weir.v1.Position
+	49, // 26: weir.v1.BarrierReport.spec:type_name -> weir.v1.BarrierSpec
+	33, // 27: weir.v1.BarrierReport.traces:type_name -> weir.v1.TableTrace
+	24, // 28: weir.v1.BarrierReports.reports:type_name -> weir.v1.BarrierReport
+	22, // 29: weir.v1.PairList.pairs:type_name -> weir.v1.Pair
+	14, // 30: weir.v1.SessionRequest.hello:type_name -> weir.v1.Hello
+	16, // 31: weir.v1.SessionRequest.heartbeat:type_name -> weir.v1.Heartbeat
+	21, // 32: weir.v1.SessionRequest.report:type_name -> weir.v1.Report
+	26, // 33: weir.v1.SessionRequest.list:type_name -> weir.v1.PairList
+	25, // 34: weir.v1.SessionRequest.barrier_reports:type_name -> weir.v1.BarrierReports
+	50, // 35: weir.v1.Work.span:type_name -> weir.v1.Span
+	46, // 36: weir.v1.Work.start:type_name -> weir.v1.Position
+	46, // 37: weir.v1.Work.sync_point_after:type_name -> weir.v1.Position
+	46, // 38: weir.v1.Work.origin:type_name -> weir.v1.Position
+	31, // 39: weir.v1.Work.barrier:type_name -> weir.v1.BarrierOrder
+	3,  // 40: weir.v1.Order.kind:type_name -> weir.v1.OrderKind
+	29, // 41: weir.v1.Order.work:type_name -> weir.v1.Work
+	4,  // 42: weir.v1.Order.stop_cause:type_name -> weir.v1.StopCause
+	23, // 43: weir.v1.BarrierOrder.key:type_name -> weir.v1.BarrierKey
+	5,  // 44: weir.v1.BarrierOrder.action:type_name -> weir.v1.BarrierAction
+	22, // 45: weir.v1.BarrierOrder.pairs:type_name -> weir.v1.Pair
+	51, // 46: weir.v1.BarrierOrder.tables:type_name -> weir.v1.TableRef
+	51, // 47: weir.v1.BarrierOrder.spared:type_name -> weir.v1.TableRef
+	32, // 48: weir.v1.BarrierOrder.moves:type_name -> weir.v1.TableMove
+	52, // 49: weir.v1.BarrierOrder.arrivals:type_name -> weir.v1.Arrival
+	51, // 50: weir.v1.TableMove.from:type_name -> weir.v1.TableRef
+	51, // 51: weir.v1.TableMove.to:type_name -> weir.v1.TableRef
+	30, // 52: weir.v1.Orders.orders:type_name -> weir.v1.Order
+	31, // 53: weir.v1.Orders.barriers:type_name -> weir.v1.BarrierOrder
+	22, // 54: weir.v1.ReportedPair.pair:type_name -> weir.v1.Pair
+	1,  // 55: weir.v1.ReportedPair.what:type_name -> weir.v1.ReportKind
+	35, // 56: weir.v1.ReportAck.pairs:type_name -> weir.v1.ReportedPair
+	6,  // 57: weir.v1.BarrierAnswer.answers:type_name -> weir.v1.ReportAnswer
+	23, // 58: weir.v1.AskBarriers.key:type_name -> weir.v1.BarrierKey
+	46, // 59: weir.v1.Release.watermark:type_name -> weir.v1.Position
+	28, // 60: weir.v1.SessionResponse.ack:type_name -> weir.v1.Ack
+	34, // 61: weir.v1.SessionResponse.orders:type_name -> weir.v1.Orders
+	36, // 62: weir.v1.SessionResponse.report_ack:type_name -> weir.v1.ReportAck
+	39, // 63: weir.v1.SessionResponse.ask_list:type_name -> weir.v1.AskList
+	41, // 64: weir.v1.SessionResponse.close:type_name -> weir.v1.Close
+	37, // 65: weir.v1.SessionResponse.barrier_answer:type_name -> weir.v1.BarrierAnswer
+	38, // 66: weir.v1.SessionResponse.ask_barriers:type_name -> weir.v1.AskBarriers
+	40, // 67: weir.v1.SessionResponse.release:type_name -> weir.v1.Release
+	7,  // 68: weir.v1.NodeSession.Register:input_type -> weir.v1.RegisterRequest
+	10, // 69: weir.v1.NodeSession.Goodbye:input_type -> weir.v1.GoodbyeRequest
+	12, // 70: weir.v1.NodeSession.ReportExit:input_type -> weir.v1.ReportExitRequest
+	27, // 71: weir.v1.NodeSession.Session:input_type -> weir.v1.SessionRequest
+	8,  // 72: weir.v1.NodeSession.Register:output_type -> weir.v1.RegisterResponse
+	11, // 73: weir.v1.NodeSession.Goodbye:output_type -> weir.v1.GoodbyeResponse
+	13, // 74: weir.v1.NodeSession.ReportExit:output_type -> weir.v1.ReportExitResponse
+	42, // 75: weir.v1.NodeSession.Session:output_type -> weir.v1.SessionResponse
+	72, // [72:76] is the sub-list for method output_type
+	68, // [68:72] is the sub-list for method input_type
+	68, // [68:68] is the sub-list for extension type_name
+	68, // [68:68] is the sub-list for extension extendee
+	0,  // [0:68] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_session_proto_init() }

@@ -328,6 +328,9 @@ type Registration struct {
 	Receipts   bool
 	FailsafeMS uint32
 	Barriers   fsm.BarrierSupport
+	// Checkpoints is Barriers for checkpoints, and CheckpointEveryMS the interval that the worker proposes.
+	Checkpoints       fsm.BarrierSupport
+	CheckpointEveryMS uint64
 }
 
 // Registered is the response to a Registration, with the lease duration that the node must use.
@@ -342,6 +345,6 @@ type Registered struct {
 	Group string
 	// FailsafeMS is the limit that the cluster has recorded.
 	FailsafeMS uint32
-	// Barriers means that the cluster has recorded the worker's support for barriers.
-	Barriers bool
+	// Barriers means that the cluster has recorded the worker's support for barriers, and Checkpoints that for checkpoints.
+	Barriers, Checkpoints bool
 }

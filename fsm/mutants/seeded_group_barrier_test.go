@@ -21,7 +21,7 @@ func groupBarrierBugs() []seededBug {
 		},
 		{
 			id: "successor-is-not-held", breaks: "a shard that starts during an action works",
-			file: "fsm/group_arrivals.go", old: "return BarrierNotice{b.Key, b.Name, ActionHold}", new: "return BarrierNotice{}",
+			file: "fsm/group_arrivals.go", old: "return BarrierNotice{Key: b.Key, Name: b.Name, Action: ActionHold}", new: "return BarrierNotice{}",
 			workload: working, fault: "splits and expiries", show: byModel(splits, "the stores equal the arrivals"),
 		},
 		{

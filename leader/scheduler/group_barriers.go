@@ -18,9 +18,19 @@ const (
 )
 
 // awaitsBarrier reports whether the group's barrier is collecting arrivals, which a move, a split or a merge would drop.
+// Checkpoints do not count: they can follow each other without a pause, and only the moved shard has to arrive again.
 func (p *planner) awaitsBarrier() bool {
 	b, open := p.in.View.OpenGroupBarrier(p.group.ID)
-	return open && !b.Begun() && p.nowMS-b.OpenedMS < barrierWaitMS
+	return open && b.StopsShards() && !b.Begun() && p.nowMS-b.OpenedMS < barrierWaitMS
+}
+
+// isBlocked reports whether a dispatcher waits at a barrier. A shard that has arrived at a checkpoint works.
+func (p *planner) isBlocked(row fsm.Dispatcher) bool {
+	if !row.Waits || !p.isGroup() {
+		return row.Waits
+	}
+	b, _ := p.in.View.OpenGroupBarrier(p.group.ID)
+	return b.StopsShards()
 }
 
 // supplyActor moves a shard to a worker that has the group's action, if a barrier needs that and no such worker has a shard. Balancing
@@ -30,7 +40,7 @@ func (p *planner) supplyActor() {
 	if !open || b.Status == fsm.BarrierInWriting || p.room() == 0 {
 		return
 	}
-	to := p.idleWorkerWithAction()
+	to := p.idleWorkerWithAction(&b)
 	if to == nil {
 		return
 	}
@@ -46,11 +56,11 @@ func (p *planner) supplyActor() {
 
 // idleWorkerWithAction returns the most trusted worker with the action that can take a shard. It returns nil if a worker with the action
 // has a shard, or is about to get one.
-func (p *planner) idleWorkerWithAction() (best *member) {
+func (p *planner) idleWorkerWithAction(b *fsm.Barrier) (best *member) {
 	pool := p.pool(p.feedByID(p.group.ID))
 	for worker := range p.in.View.Workers(p.group.Name) {
 		n := p.nodeOf[worker.Incarnation]
-		if n == nil || worker.Barriers != fsm.BarriersAct {
+		if n == nil || worker.Supports(b) != fsm.BarriersAct {
 			continue
 		}
 		if n.placements > 0 {

@@ -227,7 +227,7 @@ func (p *planner) inLongWrite(row fsm.Dispatcher) bool {
 // settled reports whether a dispatcher is neither blocked at a barrier, nor recovering from a failure or a crash. A changefeed's
 // dispatcher recovers in Policy.HealthyMS.
 func (p *planner) settled(row fsm.Dispatcher) bool {
-	if row.Waits {
+	if p.isBlocked(row) {
 		return false
 	}
 	if p.isGroup() {

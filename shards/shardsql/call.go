@@ -33,6 +33,8 @@ type call struct {
 	supervisor *supervisor
 	last       attempt
 	advances   worker.Advances
+	// beside is set in the action of a checkpoint, whose transactions are neither the progress nor the failures of the handler.
+	beside bool
 }
 
 // attempt holds the facts that decide, together with its error, whether a failed attempt is retried.
@@ -85,6 +87,7 @@ func (c *call) run(ctx context.Context, work func() error) error {
 	owner := c.claim.owner.Load()
 	c.supervisor = newSupervisor(ctx, c.shard, owner != nil && owner.Dialect == sqlfence.PostgreSQL)
 	defer c.shard.ClearStall(c.supervisor) // only after the outage has taken over, so that the stall has no gap
+	c.beside = worker.InCheckpointAction(ctx)
 	began, futile := c.supervisor.since, ctx.Err() != nil
 	progress := c.shard.ReportedProgress()
 	var called, declined atomic.Bool // work may outlast this function
@@ -95,13 +98,14 @@ func (c *call) run(ctx context.Context, work func() error) error {
 		return err
 	})
 	p, panicked := err.(*panicError) //nolint:errorlint // only the supervisor returns one, unwrapped
-	if called.Load() && err != nil && (panicked || !inRequest(ctx)) {
+	if isRollback := called.Load() && err != nil && !c.beside; isRollback && (panicked || !inRequest(ctx)) {
 		c.claim.rollbacks.addRollback(elapsedAt(c.shard, began), progress, err)
 	}
 	if panicked {
 		panic(p.value)
 	}
 	switch {
+	case c.beside:
 	case declined.Load():
 		c.claim.outage.end()
 	case err != nil && !futile:
@@ -218,7 +222,7 @@ func (c *call) guarded(guard sqlfence.Guard, t transaction) error {
 	}
 	began := clock.Wall()
 	c.last.called = true
-	if !c.mode.ReadOnly {
+	if !c.mode.ReadOnly && !c.beside {
 		c.advances.Collect(c.shard)
 	}
 	err := c.supervisor.callFunction(t)
@@ -238,6 +242,9 @@ func (c *call) guarded(guard sqlfence.Guard, t transaction) error {
 		return err
 	}
 	committed = true
+	if c.beside {
+		return nil
+	}
 	c.claim.outage.end()
 	c.claim.rollbacks.end()
 	if worker.ActionOf(c.supervisor.caller) == nil { // a stuck handler still reads its value and runs the action at each barrier

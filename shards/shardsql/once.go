@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync/atomic"
 
+	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/internal/sqlfence"
 	"github.com/weir-project/weir/shards/internal/worker"
@@ -16,8 +17,10 @@ import (
 // The record outlives the cluster's memory of the barrier, so a client that repeats a forgotten name is told that the barrier had
 // already ended, and gets no values.
 //
-// Call it from [shards.Config.OnBarrier], with that function's arguments, and at most once for each database. Return its error, also
-// [ErrCommitUnknown]: the action is then called again, and finds out from the record whether the transaction has committed.
+// For a checkpoint, Once also refuses an action whose token is below one that has committed. The interval's checkpoints share one record.
+//
+// Call it from [shards.Config.OnBarrier] or OnCheckpoint, with that function's arguments, and at most once for each database. Return its
+// error, also [ErrCommitUnknown]: the action is then called again, and finds out from the record whether the transaction has committed.
 func Once(ctx context.Context, db *sql.DB, s *shards.Shard, b shards.Barrier, fn func(context.Context, *sql.Tx) error, options ...Option) error {
 	return standardPool(db).Once(ctx, s, b, fn, options...)
 }
@@ -26,7 +29,7 @@ func Once(ctx context.Context, db *sql.DB, s *shards.Shard, b shards.Barrier, fn
 func (p *Pool[T]) Once(ctx context.Context, s *shards.Shard, b shards.Barrier, fn func(context.Context, T) error, options ...Option) error {
 	action, c := worker.ActionOf(ctx), newCall(p.db, s, options)
 	if action == nil || action.Shard != c.shard || action.Name != b.Name {
-		return fmt.Errorf("%w: this is not the action of barrier %q; call Once from Config.OnBarrier, with its context, shard and barrier",
+		return fmt.Errorf("%w: this is not the action of barrier %q; call Once from Config.OnBarrier or OnCheckpoint, with its context, shard and barrier",
 			sqlfence.ErrOnceMisused, b.Name)
 	}
 	if c.mode.ReadOnly {
@@ -39,7 +42,7 @@ func (p *Pool[T]) Once(ctx context.Context, s *shards.Shard, b shards.Barrier, f
 		return err
 	}
 	return p.transact(ctx, c, label{kind: "once", name: b.Name}, func(ctx context.Context, tx T) error {
-		record, err := c.claim.owner.Load().RecordBarrier(ctx, p.adapt(tx, nil), action.Name, action.Instance, action.Attempt)
+		record, err := recordAction(ctx, c.claim.owner.Load(), p.adapt(tx, nil), action)
 		if err == nil && record == sqlfence.RecordOfNamesake {
 			action.HasNamesake.Store(true)
 		}
@@ -48,6 +51,18 @@ func (p *Pool[T]) Once(ctx context.Context, s *shards.Shard, b shards.Barrier, f
 		}
 		return fn(ctx, tx)
 	})
+}
+
+func recordAction(ctx context.Context, owner *sqlfence.Owner, tx sqlfence.Tx, action *worker.Action) (sqlfence.Record, error) {
+	record := owner.RecordBarrier
+	if _, ofInterval := fsm.IntervalToken(action.Name); ofInterval && action.Checkpoint {
+		record = owner.RecordInterval
+	}
+	result, err := record(ctx, tx, action.Name, action.Instance, action.Attempt)
+	if err == nil && action.Checkpoint && result == sqlfence.RecordNew {
+		err = owner.RaiseActionToken(ctx, tx, action.Token, action.Attempt)
+	}
+	return result, err
 }
 
 // Committed returns the function for [shards.Config.BarrierCommitted], which looks for the record of [Once]. Pass it the same database.

@@ -12,7 +12,7 @@ func GroupBarrier(view *fsm.View, group string, b fsm.Barrier, wallMS int64) *we
 	out := &weirv1.GroupBarrier{
 		Group: group, Name: b.Name, Number: b.Key.At.TS, Shards: b.Arrived, Arrived: b.Arrived, Begun: b.Begun(), Canceling: b.Canceling,
 		FoundInStream: !b.Requested(), OpenedAt: b.OpenedAt, EndedAt: b.EndedAt, OpenedUnixMs: wallMS - int64(nowMS-b.OpenedMS),
-		OpenMs: nowMS - b.OpenedMS, TimeoutMs: b.DeadlineMS - b.OpenedMS, EndedBeforeRequest: b.Repeated,
+		OpenMs: nowMS - b.OpenedMS, TimeoutMs: b.DeadlineMS - b.OpenedMS, EndedBeforeRequest: b.Repeated, Checkpoint: b.Checkpoint,
 	}
 	if b.Requested() {
 		out.RequestedBy = ValidText(b.By)

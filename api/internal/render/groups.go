@@ -21,8 +21,8 @@ func Group(g fsm.Changefeed) *weirv1.Group {
 	out := &weirv1.Group{
 		Id: uint64(g.ID), Name: g.Name, Status: status, Count: g.ShardCount(), Placement: placementRules(g.Placement), CreatedAt: g.CreatedAt,
 		MaxShardsPerWorker: g.MaxPerWorker, Resized: g.IsResized(), ResizeLeft: g.Resizing.Left, Protected: g.Protected,
-		HasAction: g.HasAction,
-		StatusAt:  g.StatusAt,
+		HasAction: g.HasAction, HasCheckpointAction: g.Checkpoints.HasAction, CheckpointEveryMs: g.Checkpoints.Interval.EveryMS,
+		StatusAt: g.StatusAt,
 	}
 	if g.Tolerance.Set {
 		out.MaxFailingShards = &g.Tolerance.Shards

@@ -59,6 +59,9 @@ type Config struct {
 	Receipts  bool
 	Failsafe  time.Duration
 	Barriers  fsm.BarrierSupport
+	// Checkpoints is Barriers for checkpoints, and CheckpointEvery the interval that the worker proposes.
+	Checkpoints     fsm.BarrierSupport
+	CheckpointEvery time.Duration
 	// Traffic, if set, is called for each heartbeat. It must not block.
 	Traffic func() *session.Traffic
 	// Watchers is like Traffic.

@@ -48,8 +48,8 @@ type Incarnation struct {
 	Log    hclog.Logger
 	// Failsafe is the limit that the cluster has granted. The runtime leaves it to the workload to use it.
 	Failsafe time.Duration
-	// Barriers means that the cluster lets a worker take part in its group's barriers.
-	Barriers bool
+	// Barriers means that the cluster lets a worker take part in its group's barriers, and Checkpoints in its checkpoints.
+	Barriers, Checkpoints bool
 
 	node      *Node
 	workload  Workload
@@ -89,7 +89,8 @@ func newIncarnation(n *Node, reg session.Registered) (*Incarnation, error) {
 	}
 	inc := &Incarnation{
 		ID: reg.Incarnation, Cluster: cmp.Or(reg.Cluster, n.cfg.Cluster), Timing: timing, Failsafe: time.Duration(reg.FailsafeMS) * time.Millisecond,
-		Barriers: reg.Barriers, Log: n.log.With("incarnation", reg.Incarnation.String()), node: n, due: make(chan struct{}, 1),
+		Barriers: reg.Barriers, Checkpoints: reg.Checkpoints,
+		Log: n.log.With("incarnation", reg.Incarnation.String()), node: n, due: make(chan struct{}, 1),
 		fenced: make(chan struct{}, 1), wake: make(chan struct{}, 1), drained: make(chan struct{}), ended: make(chan struct{}),
 		table: placement.NewTable(), active: make(map[session.Pair]*Placement), unreported: make(map[session.Pair]int),
 		urgent: make(chan struct{}, 1), settled: make(chan struct{}, 1), abandoned: make(map[session.Pair]bool),

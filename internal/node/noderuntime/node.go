@@ -165,6 +165,7 @@ func (n *Node) registration() session.Registration {
 		BootID: n.cfg.Lock.BootID, LockDevice: n.cfg.Lock.Device, LockInode: n.cfg.Lock.Inode,
 		Labels: n.cfg.Labels, Weight: n.cfg.Weight, Group: n.cfg.Group, WarmUpMS: uint32(n.cfg.WarmUp.Milliseconds()),
 		Resizable: n.cfg.Resizable, Receipts: n.cfg.Receipts, FailsafeMS: uint32(n.cfg.Failsafe.Milliseconds()), Barriers: n.cfg.Barriers,
+		Checkpoints: n.cfg.Checkpoints, CheckpointEveryMS: uint64(n.cfg.CheckpointEvery.Milliseconds()),
 	}
 	r.Successor = n.cfg.Lock.Proves() && n.ranges.len() == 0
 	return r

@@ -62,7 +62,7 @@ func Of(view *fsm.View, req Request) (fsm.Command, error) {
 	case *weirv1.RemoveNodeRequest:
 		return &fsm.RemoveNode{Node: fsm.NodeName(r.GetName())}, nil
 	case *weirv1.RegisterRequest:
-		return registerNode(r)
+		return registerNode(view, r)
 	default:
 		return groupCommandOf(view, req)
 	}

@@ -58,7 +58,7 @@ func placementRules(field string, r *weirv1.PlacementRules) (fsm.PlacementRules,
 	return fsm.PlacementRules{Require: required, SpreadBy: r.GetSpreadBy()}, nil
 }
 
-func registerNode(req *weirv1.RegisterRequest) (fsm.Command, error) {
+func registerNode(view *fsm.View, req *weirv1.RegisterRequest) (fsm.Command, error) {
 	command, err := nodewire.ToRegisterNode(req)
 	if err != nil {
 		return nil, apierror.Malformed("clock_class", err.Error())
@@ -68,5 +68,11 @@ func registerNode(req *weirv1.RegisterRequest) (fsm.Command, error) {
 		return nil, apierror.Invalid("labels", err)
 	}
 	command.Declared = fsm.NodeSettings{Labels: declared, Weight: req.GetWeight()}
+	err = requireLevel9(view, command.Checkpoints != 0 || command.CheckpointEveryMS != 0)
+	if usesCheckpoints := command.Checkpoints != fsm.BarriersArrive || command.CheckpointEveryMS != 0; err != nil && usesCheckpoints {
+		return nil, err
+	} else if err != nil {
+		command.Checkpoints = 0 // every worker declares that its shards would arrive, and must be able to join during an upgrade
+	}
 	return command, nil
 }

@@ -120,7 +120,7 @@ func fromBarrierOrder(o fsm.BarrierOrder) *weirv1.BarrierOrder {
 		Key: fromKey(o.Key), Action: weirv1.BarrierAction(o.Action), Permission: o.Permission, Pairs: mapSlice(o.Pairs, fromPair),
 		All: o.All, SetHash: o.SetHash, Tables: mapSlice(o.Tables, fromTableRef), Spared: mapSlice(o.Spared, fromTableRef),
 		Traced: o.Traced, Moves: mapSlice(o.Moves, fromMove), Name: o.Name, Arrivals: mapSlice(o.Arrivals, FromArrival),
-		Token: uint64(o.Token), Watermark: int64(o.Watermark), NewestToken: uint64(o.Owners.Newest),
+		Checkpoint: o.Checkpoint, Token: uint64(o.Token), Watermark: int64(o.Watermark), NewestToken: uint64(o.Owners.Newest),
 		OwnerTokens: mapSlice(o.Owners.Tokens, func(token fsm.Epoch) uint64 { return uint64(token) }),
 	}
 }
@@ -137,7 +137,7 @@ func toBarrierOrder(o *weirv1.BarrierOrder) (fsm.BarrierOrder, error) {
 		Key: key, Action: fsm.BarrierAction(o.GetAction()), Permission: o.GetPermission(), Pairs: mapSlice(o.GetPairs(), toPair),
 		All: o.GetAll(), SetHash: o.GetSetHash(), Tables: mapSlice(o.GetTables(), toTableRef), Spared: mapSlice(o.GetSpared(), toTableRef),
 		Traced: o.GetTraced(), Moves: mapSlice(o.GetMoves(), toMove), Name: o.GetName(), Arrivals: mapSlice(o.GetArrivals(), toArrival),
-		Token: fsm.Epoch(o.GetToken()), Watermark: uint64(o.GetWatermark()), Owners: toOwners(o),
+		Token: fsm.Epoch(o.GetToken()), Watermark: uint64(o.GetWatermark()), Owners: toOwners(o), Checkpoint: o.GetCheckpoint(),
 	}, nil
 }
 
@@ -165,7 +165,7 @@ func fromNotice(n fsm.BarrierNotice) *weirv1.BarrierOrder {
 	if n.Action == 0 {
 		return nil
 	}
-	return fromBarrierOrder(fsm.BarrierOrder{Key: n.Key, Name: n.Name, Action: n.Action})
+	return fromBarrierOrder(fsm.BarrierOrder{Key: n.Key, Name: n.Name, Action: n.Action, Checkpoint: n.Checkpoint})
 }
 
 func toNotice(o *weirv1.BarrierOrder) (fsm.BarrierNotice, error) {
@@ -173,7 +173,7 @@ func toNotice(o *weirv1.BarrierOrder) (fsm.BarrierNotice, error) {
 		return fsm.BarrierNotice{}, nil
 	}
 	order, err := toBarrierOrder(o)
-	return fsm.BarrierNotice{Key: order.Key, Name: order.Name, Action: order.Action}, err
+	return fsm.BarrierNotice{Key: order.Key, Name: order.Name, Action: order.Action, Checkpoint: order.Checkpoint}, err
 }
 
 // FromSpec encodes a barrier spec.

@@ -17,6 +17,7 @@ func FromRegistration(r session.Registration) *weirv1.RegisterRequest {
 		Protocol: r.Protocol, BootId: r.BootID, LockDevice: r.LockDevice, LockInode: r.LockInode,
 		HighestGeneration: uint64(r.HighestGeneration), Labels: labels.ToMap(r.Labels), Weight: r.Weight, Group: r.Group,
 		WarmUpMs: r.WarmUpMS, Resizable: r.Resizable, Receipts: r.Receipts, FailsafeMs: r.FailsafeMS, Barriers: weirv1.BarrierSupport(r.Barriers),
+		Checkpoints: weirv1.BarrierSupport(r.Checkpoints), CheckpointEveryMs: r.CheckpointEveryMS,
 	}
 }
 
@@ -31,7 +32,8 @@ func ToRegisterNode(r *weirv1.RegisterRequest) (*fsm.RegisterNode, error) {
 		Protocol: r.GetProtocol(), BootID: r.GetBootId(), LockDevice: r.GetLockDevice(), LockInode: r.GetLockInode(),
 		Gone: fsm.Exit{Incarnation: fsm.Incarnation(r.GetGone())}, Group: r.GetGroup(), WarmUpMS: r.GetWarmUpMs(),
 		Resizable: r.GetResizable(), Receipts: r.GetReceipts(), FailsafeMS: r.GetFailsafeMs(),
-		Barriers: fsm.BarrierSupport(min(uint32(r.GetBarriers()), math.MaxUint8)), // Apply rejects an unknown one
+		Barriers:    fsm.BarrierSupport(min(uint32(r.GetBarriers()), math.MaxUint8)), // Apply rejects an unknown one
+		Checkpoints: fsm.BarrierSupport(min(uint32(r.GetCheckpoints()), math.MaxUint8)), CheckpointEveryMS: r.GetCheckpointEveryMs(),
 	}, nil
 }
 
@@ -40,7 +42,7 @@ func ToRegistered(r *weirv1.RegisterResponse) session.Registered {
 	return session.Registered{
 		Cluster: r.GetCluster(), Incarnation: fsm.Incarnation(r.GetIncarnation()), LeaseMS: r.GetLeaseMs(),
 		Index: r.GetHeader().GetIndex(), Term: r.GetHeader().GetTerm(), TickMS: r.GetTickMs(), HeartbeatMS: r.GetHeartbeatMs(),
-		Group: r.GetGroup(), FailsafeMS: r.GetFailsafeMs(), Barriers: r.GetBarriers(),
+		Group: r.GetGroup(), FailsafeMS: r.GetFailsafeMs(), Barriers: r.GetBarriers(), Checkpoints: r.GetCheckpoints(),
 	}
 }
 

@@ -64,24 +64,74 @@ const (
 	RecordNew        Record = iota + 1 // nobody: this transaction has inserted it
 	RecordOfAttempt                    // an earlier attempt of the same action
 	RecordOfNamesake                   // an earlier barrier of that name, with arrivals of its own
+	recordOfLater                      // a later checkpoint of the interval
 )
 
 // RecordBarrier inserts the record unless it exists. It notes the attempt in the record either way, because only the database can tell
 // that two pools of one attempt lead to it.
 func (o *Owner) RecordBarrier(ctx context.Context, tx Tx, name string, instance, attempt int64) (Record, error) {
-	more := values{"barrier": o.Dialect.literal(name), "instance": strconv.FormatInt(instance, 10), "attempt": strconv.FormatInt(attempt, 10)}
+	record, err := o.record(ctx, tx, name, instance, attempt, recordStep{sameInstance, RecordOfAttempt}, recordStep{barrierMark, RecordOfNamesake})
+	if err == nil && record == 0 {
+		err = secondOnce(name)
+	}
+	return record, err
+}
+
+// The rows that all checkpoints of a group share. No name of a barrier begins with a space.
+const (
+	intervalRow = " interval"
+	tokenRow    = " token"
+)
+
+const sameInstance = barrierMark + " AND last_sequence = ${instance}"
+
+// RecordInterval is RecordBarrier for one of the interval's checkpoints. Their instances rise, so one row can stand for all of them.
+func (o *Owner) RecordInterval(ctx context.Context, tx Tx, name string, instance, attempt int64) (Record, error) {
+	record, err := o.record(ctx, tx, intervalRow, instance, attempt,
+		recordStep{sameInstance, RecordOfAttempt}, recordStep{checkpointRaise, RecordNew}, recordStep{barrierMark, recordOfLater})
+	switch {
+	case err == nil && record == 0:
+		err = secondOnce(name)
+	case err == nil && record == recordOfLater:
+		err = errStaleAction
+	}
+	return record, err
+}
+
+// RaiseActionToken fails if the action of a checkpoint has committed with a higher token. The fence of the shards cannot tell, because a
+// canceled action may still run on a current owner.
+func (o *Owner) RaiseActionToken(ctx context.Context, tx Tx, token uint64, attempt int64) error {
+	record, err := o.record(ctx, tx, tokenRow, int64(token), attempt, recordStep{checkpointRaise, RecordNew})
+	if err == nil && record == 0 {
+		return errStaleAction
+	}
+	return err
+}
+
+var errStaleAction = errors.New("FENCED: the action of a later checkpoint has committed in this database, so this one must not")
+
+func secondOnce(name string) error {
+	return fmt.Errorf("%w: the action of barrier %q has already called Once for this database, so a second function would never run; "+
+		"put all writes into one call", ErrOnceMisused, name)
+}
+
+// recordStep is a statement, and what it means if that changes the row.
+type recordStep struct {
+	statement string
+	means     Record
+}
+
+// record inserts a row, or else returns the meaning of the first step that changes it. It returns zero if none does.
+func (o *Owner) record(ctx context.Context, tx Tx, row string, instance, attempt int64, steps ...recordStep) (Record, error) {
+	more := values{"barrier": o.Dialect.literal(row), "instance": strconv.FormatInt(instance, 10), "attempt": strconv.FormatInt(attempt, 10)}
 	insert := barrierInsert + " ON CONFLICT DO NOTHING"
 	if o.Dialect == MySQL { // ON DUPLICATE KEY UPDATE counts an unchanged row if the client has set CLIENT_FOUND_ROWS
 		insert, more["ignore"] = barrierInsert, "IGNORE "
 	}
-	for _, step := range []struct {
-		statement string
-		means     Record
-	}{{insert, RecordNew}, {barrierMark + " AND last_sequence = ${instance}", RecordOfAttempt}, {barrierMark, RecordOfNamesake}} {
+	for _, step := range slices.Insert(steps, 0, recordStep{insert, RecordNew}) {
 		if rows, err := tx.Exec(ctx, o.expand(step.statement, more)); err != nil || rows == 1 {
 			return step.means, err
 		}
 	}
-	return 0, fmt.Errorf("%w: the action of barrier %q has already called Once for this database, so a second function would never run; "+
-		"put all writes into one call", ErrOnceMisused, name)
+	return 0, nil
 }

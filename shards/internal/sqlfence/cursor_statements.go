@@ -53,6 +53,10 @@ WHERE group_name = ${group} AND cursor_name = ':barrier' AND shard_count = -2 AN
 
 	barrierMark = `UPDATE weir_shard_cursor SET last_id = ${attempt}
 WHERE group_name = ${group} AND cursor_name = ':barrier' AND shard_count = -2 AND shard = ${barrier} AND last_id <> ${attempt}`
+
+	checkpointRaise = `UPDATE weir_shard_cursor SET last_sequence = ${instance}, last_id = ${attempt}
+WHERE group_name = ${group} AND cursor_name = ':barrier' AND shard_count = -2 AND shard = ${barrier} AND last_id <> ${attempt}
+  AND last_sequence <= ${instance}`
 )
 
 // These statements read the clock for a schedule. The same page has them.

@@ -22,6 +22,8 @@ import (
 //   - Arriving closes the shard's write gate, after its open transactions have ended. That also stops the handler's other goroutines.
 //   - A shard that stops waiting, as in a move, gives up its ownership at once, and so cannot flush anything.
 //   - A shard that starts after the action has begun is held before its handler is called.
+//
+// A checkpoint has no such invariant; see checkpoint.go.
 
 const (
 	reasonActionFailed   = "BARRIER_ACTION_FAILED"
@@ -51,6 +53,8 @@ var errArrivalInWrite = advice.Errorf("a shard cannot arrive inside one of its t
 type Action struct {
 	Name     string
 	Arrivals []fsm.Arrival
+	// Checkpoint means that the shards work meanwhile.
+	Checkpoint bool
 	// Token, Sequence and Watermark are those of shards.Barrier.
 	Token, Sequence, Watermark uint64
 	// Owners tells which tokens the action must shut out of its databases.
@@ -67,6 +71,9 @@ type Action struct {
 
 // instanceOf needs more than the barrier's number, which begins again in a new or restored group. Tokens never do.
 func instanceOf(order *fsm.BarrierOrder) int64 {
+	if token, ofInterval := fsm.IntervalToken(order.Name); ofInterval && order.Checkpoint {
+		return int64(token)
+	}
 	var newest fsm.Epoch
 	for i := range order.Arrivals {
 		newest = max(newest, order.Arrivals[i].Epoch)
@@ -101,6 +108,9 @@ type arrival struct {
 	asked    chan string   // see Shard.Barriers
 	gate     writeGate
 	by       atomic.Int32
+	// handedOver is the latest checkpoint at which the shard has arrived.
+	handedOver atomic.Pointer[meeting]
+	beside     besideActions
 }
 
 // Barriers returns the channel that has the name of a requested barrier while that waits for the shard.
@@ -135,6 +145,9 @@ func (s *Shard) offer(m *meeting) {
 	}
 }
 
+// isAskedBy reports whether the shard should arrive at its next clean point.
+func (s *Shard) isAskedBy(m *meeting) bool { return m.asksAll() && s.arrival.handedOver.Load() != m }
+
 // ArriveByPolls declares that the shard's polls arrive at requested barriers.
 func (s *Shard) ArriveByPolls() error {
 	if s.arrival.by.CompareAndSwap(0, arrivedByPolls); s.arrival.by.Load() != arrivedByPolls {
@@ -146,15 +159,15 @@ func (s *Shard) ArriveByPolls() error {
 // Asked reports whether a requested barrier is open. If not, changed is closed when that may have changed.
 func (s *Shard) Asked() (asked bool, changed <-chan struct{}) {
 	m := s.arrival.barriers.newest.Load()
-	return m.asksAll(), m.superseded
+	return s.isAskedBy(m), m.superseded
 }
 
-// ArriveIfAsked arrives at the open requested barrier, if there is one, and returns when that has ended in any way. It waits with the
+// ArriveIfAsked arrives at the open requested barrier, if there is one, and returns when the shard may continue. It waits with the
 // handler's context, so that a poll with a shorter one does not cost the ownership.
 func (s *Shard) ArriveIfAsked() error {
 	return s.inTurn(s.handler, func() error {
 		m := s.arrival.barriers.newest.Load()
-		if !m.asksAll() {
+		if !s.isAskedBy(m) {
 			return nil
 		}
 		var value ValueFunc
@@ -181,12 +194,16 @@ func (s *Shard) Arrive(ctx context.Context, name string, value ValueFunc) error 
 	return s.inTurn(ctx, func() error { return s.arriveAt(ctx, name, value) })
 }
 
-func checkValue(value string) error {
-	if fsm.IsArrivalValue(value) {
+func (s *Shard) checkValue(value string) error {
+	limit := fsm.MaxArrivalValueAtLevel8
+	if s.inc.Checkpoints {
+		limit = fsm.MaxArrivalValue
+	}
+	if fsm.IsArrivalValue(value, limit) {
 		return nil
 	}
 	return advice.Errorf("a shard cannot arrive with this value of %d bytes", len(value)).
-		Next("use at most %d bytes of UTF-8, such as an offset or the name of a file that has the rest", fsm.MaxArrivalValue)
+		Next("use at most %d bytes of UTF-8, such as an offset or the name of a file that has the rest", limit)
 }
 
 func ignoreCancellation(err error) error {
@@ -212,7 +229,8 @@ type ValueFunc = func(context.Context) (string, error)
 // arriveAt opens the barrier unless it is open. A requested barrier of another name may be in the way, and would wait for this shard for
 // ever. The shard is at a clean point, so it arrives there first.
 func (s *Shard) arriveAt(ctx context.Context, name string, value ValueFunc) error {
-	isInStream := !s.arrival.barriers.wasRequested(name)
+	wasRequested, isCheckpoint := s.arrival.barriers.wasRequested(name)
+	isInStream := !wasRequested
 	if isInStream && s.worker.OnBarrier != nil && s.worker.BarrierCommitted == nil {
 		return advice.Errorf("BARRIER_UNSUPPORTED: the shard has found barrier %q in its stream, and only the store can say whether its "+
 			"action has committed", name).Next("set Config.BarrierCommitted, as to shardsql.Committed(db) with the database of Once")
@@ -222,7 +240,9 @@ func (s *Shard) arriveAt(ctx context.Context, name string, value ValueFunc) erro
 		switch m := s.arrival.barriers.newest.Load(); {
 		case m.isOpen() && m.Name == name:
 			return s.meet(ctx, m, value)
-		case m.asksAll():
+		case isCheckpoint: // it has ended, and nobody needs the value
+			return nil
+		case s.isAskedBy(m):
 			if err := ignoreCancellation(s.meet(ctx, m, value)); err != nil {
 				return err
 			}
@@ -278,8 +298,25 @@ func resultOf(name string, canceled bool) error {
 	return nil
 }
 
-// meet arrives at a barrier, and waits for its end.
+// handOver arrives at a checkpoint. A cancellation is no error, because the shard continues either way.
+func (s *Shard) handOver(ctx context.Context, m *meeting, valueOf ValueFunc) error {
+	if !s.isAskedBy(m) {
+		return nil
+	}
+	defer s.arrival.gate.open()
+	value, err := s.comeToRest(ctx, m, valueOf)
+	if err == nil {
+		s.arrival.handedOver.Store(m)
+		s.arrival.barriers.addWaiter(m, s, value)
+	}
+	return ignoreCancellation(err)
+}
+
+// meet arrives at a barrier, and waits for its end unless it is a checkpoint.
 func (s *Shard) meet(ctx context.Context, m *meeting, valueOf ValueFunc) error {
+	if m.Checkpoint {
+		return s.handOver(ctx, m, valueOf)
+	}
 	gate := &s.arrival.gate
 	value, err := s.comeToRest(ctx, m, valueOf)
 	if err != nil {
@@ -288,17 +325,13 @@ func (s *Shard) meet(ctx context.Context, m *meeting, valueOf ValueFunc) error {
 	}
 	defer s.beginWait()()
 	w := s.arrival.barriers.addWaiter(m, s, value)
-	select {
-	case <-s.arrival.asked:
-	default:
-	}
 	for {
 		select {
 		case <-m.ended:
 			gate.open()
 			return resultOf(m.Name, m.canceled)
 		case order := <-w.orders:
-			s.act(m, order)
+			s.act(s.handler, m, order)
 		case <-ctx.Done():
 			s.leaveBarrier(m)
 			return ctx.Err()
@@ -323,7 +356,7 @@ func (s *Shard) comeToRest(ctx context.Context, m *meeting, valueOf ValueFunc) (
 	if valueOf != nil {
 		value, err = valueOf(WithAction(ctx, &Action{}))
 	}
-	return value, errors.Join(err, checkValue(value), ctx.Err())
+	return value, errors.Join(err, s.checkValue(value), ctx.Err())
 }
 
 func (s *Shard) leaveBarrier(m *meeting) {
@@ -336,49 +369,52 @@ func (s *Shard) leaveBarrier(m *meeting) {
 
 // act repeats the action until it succeeds, or the shard is stopped. Another shard would run the same code, so passing it on would
 // not help, and the stall says what is wrong.
-func (s *Shard) act(m *meeting, order *fsm.BarrierOrder) {
+func (s *Shard) act(ctx context.Context, m *meeting, order *fsm.BarrierOrder) {
 	defer s.ClearStall(m)
 	since := s.worker.Node.Elapsed()
 	for delay := 100 * time.Millisecond; s.Check() == nil; delay = min(2*delay, maxActionDelay) {
-		action := &Action{Name: m.Name, Arrivals: order.Arrivals, Shard: s, Instance: instanceOf(order)}
+		action := &Action{Name: m.Name, Arrivals: order.Arrivals, Shard: s, Instance: instanceOf(order), Checkpoint: order.Checkpoint}
 		action.Token, action.Sequence, action.Watermark, action.Owners = uint64(order.Token), order.Key.At.TS, order.Watermark, order.Owners
 		action.Attempt = rand.Int64() //nolint:gosec // it is no secret
-		err := s.callAction(action)
+		err := s.callAction(ctx, action)
 		if err == nil {
 			s.arrival.barriers.reportWritten(m, order, action.HasNamesake.Load())
-			s.awaitEnd(m)
+			s.awaitBriefly(m.ended)
 			return
 		}
-		if s.handler.Err() != nil {
+		if ctx.Err() != nil {
 			return
 		}
-		s.Log().Warn("the action of a barrier has failed; all shards wait until it succeeds", "barrier", m.Name, "error", err)
+		s.Log().Warn("the action of a barrier has failed, and is repeated until it succeeds", "barrier", m.Name, "shards_wait", !m.Checkpoint, "error", err)
 		s.SetStall(m, reasonActionFailed, fmt.Sprintf("the action of barrier %q fails: %v", m.Name, err), since)
-		if clock.Sleep(s.handler, s.worker.Timers, delay) != nil {
+		if clock.Sleep(ctx, s.worker.Timers, delay) != nil {
 			return
 		}
 	}
 }
 
-// awaitEnd gives the report of an action a moment to precede the final report of a shard that is being stopped.
-func (s *Shard) awaitEnd(m *meeting) {
+// awaitBriefly gives an action or its report a moment to precede the final report of a shard that is being stopped.
+func (s *Shard) awaitBriefly(done <-chan struct{}) {
 	timer := s.worker.Timers.NewTimer(min(gatherFor, s.worker.StopGrace/10))
 	defer timer.Stop()
 	select {
-	case <-m.ended:
+	case <-done:
 	case <-timer.C():
 	}
 }
 
-func (s *Shard) callAction(action *Action) (err error) {
+func (s *Shard) callAction(ctx context.Context, action *Action) (err error) {
 	defer func() {
 		if value := recover(); value != nil {
 			err = fmt.Errorf("panic: %v", value)
 			s.Log().Error("the action of a barrier panicked", "barrier", action.Name, "panic", value, "stack", string(debug.Stack()))
 		}
 	}()
-	ctx, cancel := context.WithCancel(WithAction(s.handler, action))
+	ctx, cancel := context.WithCancel(WithAction(ctx, action))
 	defer cancel() // a goroutine that the action has left behind must not begin to write after the barrier
+	if action.Checkpoint {
+		return s.worker.OnCheckpoint(ctx, s, action)
+	}
 	return s.worker.OnBarrier(ctx, s, action)
 }
 

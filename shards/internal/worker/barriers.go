@@ -26,6 +26,8 @@ const (
 	retrySoon = 100 * time.Millisecond
 	// maxArrivals limits a message, which must not delay heartbeats.
 	maxArrivals = 2_000
+	// maxArrivalBytes does the same for large values.
+	maxArrivalBytes = maxArrivals * fsm.MaxArrivalValueAtLevel8
 	// maxFinds leaves room for the other reports in the 16 that a message may have.
 	maxFinds = 8
 )
@@ -79,8 +81,8 @@ type barriers struct {
 	awaited  map[*meeting]bool
 	searches map[string]*search
 	shards   map[session.Pair]*Shard
-	// requested has the names of the latest barriers that clients have requested. A handler may arrive after one has been canceled.
-	requested []string
+	// requested has the latest barriers that were not found in a stream. A handler may arrive after one has ended.
+	requested []fsm.BarrierNotice
 
 	// One message is in flight at a time.
 	seq      uint64
@@ -102,6 +104,15 @@ func newMeeting(n fsm.BarrierNotice) *meeting {
 
 func (m *meeting) isOpen() bool { return !isClosed(m.ended) }
 
+func (m *meeting) hasNothingToReport() bool { return len(m.waiters) == 0 && m.written == nil }
+
+// forgetWritten keeps the report of a later permission, which another shard of the worker may have got meanwhile.
+func (m *meeting) forgetWritten(permission uint64) {
+	if m.written != nil && m.written.Permission == permission {
+		m.written = nil
+	}
+}
+
 // asksAll reports whether every shard should arrive at its next clean point.
 func (m *meeting) asksAll() bool { return m.Action == fsm.ActionArrive && m.isOpen() }
 
@@ -116,7 +127,7 @@ func (b *barriers) learn(n fsm.BarrierNotice) *meeting {
 	}
 	m := newMeeting(n)
 	if n.Action == fsm.ActionArrive {
-		b.requested = append(b.requested[max(len(b.requested)-fsm.KeptGroupBarriers, 0):], n.Name)
+		b.requested = append(b.requested[max(len(b.requested)-fsm.KeptGroupBarriers, 0):], n)
 	}
 	b.newest.Store(m)
 	close(old.superseded)
@@ -128,10 +139,15 @@ func (b *barriers) learn(n fsm.BarrierNotice) *meeting {
 }
 
 // wasRequested takes the incarnation's lock.
-func (b *barriers) wasRequested(name string) bool {
+func (b *barriers) wasRequested(name string) (found, isCheckpoint bool) {
 	b.inc.Lock()
 	defer b.inc.Unlock()
-	return slices.Contains(b.requested, name)
+	for _, n := range slices.Backward(b.requested) {
+		if n.Name == name {
+			return true, n.Checkpoint
+		}
+	}
+	return false, false
 }
 
 // join is called for each new placement. It returns the barrier at which the shard must be held, if any.
@@ -148,13 +164,16 @@ func (b *barriers) join(s *Shard) *meeting {
 }
 
 func (b *barriers) obey(o *fsm.BarrierOrder) {
-	m := b.learn(fsm.BarrierNotice{Key: o.Key, Name: o.Name, Action: o.Action})
+	m := b.learn(fsm.BarrierNotice{Key: o.Key, Name: o.Name, Action: o.Action, Checkpoint: o.Checkpoint})
 	switch {
 	case m == nil:
 	case o.Action == fsm.ActionPass || o.Action == fsm.ActionCancel:
 		b.end(m, o.Action == fsm.ActionCancel)
 	case o.Action == fsm.ActionWrite && o.Permission > m.permission && len(o.Pairs) == 1:
-		if w := m.waiters[o.Pairs[0]]; w != nil && len(w.orders) == 0 {
+		if s := b.shards[o.Pairs[0]]; s != nil && o.Checkpoint {
+			m.permission = o.Permission
+			s.actBeside(m, o)
+		} else if w := m.waiters[o.Pairs[0]]; w != nil && len(w.orders) == 0 {
 			m.permission = o.Permission
 			w.orders <- o
 		}
@@ -168,6 +187,10 @@ func (b *barriers) end(m *meeting, canceled bool) {
 	m.canceled = canceled
 	close(m.ended)
 	delete(b.awaited, m)
+	for _, found := range b.searches { // this is their turn, before the interval's next checkpoint
+		found.reportAt = 0
+		b.inc.Wake()
+	}
 	if m == b.newest.Load() {
 		for _, s := range b.shards {
 			s.offer(m)
@@ -189,6 +212,7 @@ func (b *barriers) addWaiter(m *meeting, s *Shard, value string) *waiter {
 	}
 	m.waiters[s.placement.Pair], b.awaited[m] = w, true
 	m.uncounted++
+	s.offer(b.newest.Load())
 	if b.hurry(m) || first {
 		b.inc.Wake()
 	}
@@ -212,7 +236,7 @@ func (b *barriers) leave(pair session.Pair) {
 			m.uncounted--
 		}
 		delete(m.waiters, pair)
-		if len(m.waiters) == 0 {
+		if m.hasNothingToReport() {
 			delete(b.awaited, m)
 		}
 		b.hurry(m)
@@ -230,7 +254,13 @@ func (b *barriers) reportWritten(m *meeting, o *fsm.BarrierOrder, hasNamesake bo
 	}
 	b.inc.Lock()
 	defer b.inc.Unlock()
+	if o.Permission < m.permission { // the action of a checkpoint can outlast its shard
+		return
+	}
 	m.written, m.reportAt = &fsm.BarrierReport{Key: m.Key, What: what, Pairs: o.Pairs, Permission: o.Permission}, 0
+	if m.isOpen() { // no shard of this worker may have arrived at a checkpoint
+		b.awaited[m] = true
+	}
 	b.inc.Wake()
 }
 
@@ -307,11 +337,13 @@ func (m *meeting) report() fsm.BarrierReport {
 		return *m.written
 	}
 	r := fsm.BarrierReport{Key: m.Key, What: fsm.BarrierReportWaiting}
+	bytes := 0
 	for pair, w := range m.waiters {
 		if !w.counted || m.uncounted == 0 {
 			r.Pairs, r.Values = append(r.Pairs, pair), append(r.Values, w.value)
+			bytes += len(w.value)
 		}
-		if len(r.Pairs) == min(max(m.uncounted, 1), maxArrivals) {
+		if len(r.Pairs) == min(max(m.uncounted, 1), maxArrivals) || bytes >= maxArrivalBytes {
 			break
 		}
 	}
@@ -328,6 +360,15 @@ func (s *search) report(name string, newest *meeting) fsm.BarrierReport {
 		break
 	}
 	return r
+}
+
+// isFull reports whether further arrivals may have been left for the next message.
+func isFull(r *fsm.BarrierReport) bool {
+	bytes := 0
+	for _, value := range r.Values {
+		bytes += len(value)
+	}
+	return len(r.Pairs) == maxArrivals || bytes >= maxArrivalBytes
 }
 
 // receive takes the incarnation's lock.
@@ -347,7 +388,7 @@ func (b *barriers) receive(a *session.BarrierAnswer) {
 			b.handleAnswer(sent, pair, answers[j])
 		}
 		answers = answers[len(sent.report.Pairs):]
-		if m := sent.meeting; m != nil && len(sent.report.Pairs) == maxArrivals {
+		if m := sent.meeting; m != nil && isFull(&sent.report) {
 			m.reportAt = 0
 		}
 	}
@@ -368,7 +409,10 @@ func (b *barriers) handleAnswer(sent *sentReport, pair session.Pair, answer fsm.
 		b.end(m, answer != fsm.BarrierPass)
 	case sent.report.What != fsm.BarrierReportWaiting:
 		if answer != fsm.ReportCounted { // the placement has ended, and another runs the action
-			m.written = nil
+			m.forgetWritten(sent.report.Permission)
+		}
+		if m.hasNothingToReport() {
+			delete(b.awaited, m)
 		}
 	case answer == fsm.BarrierRetry:
 		m.reportAt = min(m.reportAt, b.node.Elapsed()+retrySoon)

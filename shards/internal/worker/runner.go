@@ -69,6 +69,9 @@ func (r *runner) run(soft context.Context) noderuntime.FinalReport {
 		cancel(stopError(r.placement.StopCause()))
 	}
 	report := r.await(returned, lapsed, endCalls)
+	if r.worker.OnCheckpoint != nil {
+		r.awaitActions()
+	}
 	if empty := r.worker.census.end(r.Shard, report); empty && soft.Err() != nil {
 		select {
 		case r.worker.Emptied <- struct{}{}:

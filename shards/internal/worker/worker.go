@@ -26,6 +26,8 @@ type Worker struct {
 	// OnBarrier is the group's action, and ArrivalValue returns the value with which polls arrive. Either may be nil.
 	OnBarrier    func(context.Context, *Shard, *Action) error
 	ArrivalValue func(context.Context, *Shard) (string, error)
+	// OnCheckpoint is the action of checkpoints. It may be nil.
+	OnCheckpoint func(context.Context, *Shard, *Action) error
 	// BarrierCommitted asks the store about a barrier in the stream. It may be nil.
 	BarrierCommitted func(ctx context.Context, s *Shard, name string) (bool, error)
 	// ForbidDDL, Resizable and Trace are for package shardsql. Trace may be nil.

@@ -66,6 +66,9 @@ func (s *Shard) inWrite(ctx context.Context) bool {
 
 // BeginWrite waits while the shard is at a barrier. Unless it returns an error, the caller must call [Writer.End].
 func (s *Shard) BeginWrite(ctx context.Context) (*Writer, error) {
+	if InCheckpointAction(ctx) { // the gate is open during that action
+		return nil, errWriteInAction
+	}
 	outer, _ := ctx.Value(writerKey{s}).(*Writer)
 	for {
 		reopened := s.arrival.gate.enter(outer)

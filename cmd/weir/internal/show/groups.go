@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/weir-project/weir/api/weirv1"
 )
@@ -15,25 +16,27 @@ type Group struct {
 	Name   string `json:"name"`
 	Status string `json:"status"`
 	// Count is 0 for a group of named shards.
-	Count              uint32            `json:"count"`
-	Require            map[string]string `json:"require,omitempty"`
-	SpreadBy           string            `json:"spread_by,omitempty"`
-	MaxShardsPerWorker uint32            `json:"max_shards_per_worker,omitempty"`
-	Protected          bool              `json:"protected,omitempty"`
-	HasAction          bool              `json:"has_action,omitempty"`
-	CreatedAt          uint64            `json:"created_at"`
-	Shards             uint32            `json:"shards"`
-	Running            uint32            `json:"running"`
-	Parked             uint32            `json:"parked"`
-	Workers            uint32            `json:"workers"`
-	Health             string            `json:"health"`
-	Concerns           []Concern         `json:"concerns"`
-	Resized            bool              `json:"resized,omitempty"`
-	ResizeLeft         uint32            `json:"resize_left,omitempty"`
-	AutoResize         *AutoResize       `json:"auto_resize,omitempty"`
-	Lag                *GroupLag         `json:"lag,omitempty"`
-	WatchedBy          []string          `json:"watched_by,omitempty"`
-	Unwatched          string            `json:"unwatched,omitempty"`
+	Count               uint32            `json:"count"`
+	Require             map[string]string `json:"require,omitempty"`
+	SpreadBy            string            `json:"spread_by,omitempty"`
+	MaxShardsPerWorker  uint32            `json:"max_shards_per_worker,omitempty"`
+	Protected           bool              `json:"protected,omitempty"`
+	HasAction           bool              `json:"has_action,omitempty"`
+	HasCheckpointAction bool              `json:"has_checkpoint_action,omitempty"`
+	CheckpointEveryMS   uint64            `json:"checkpoint_every_ms,omitempty"`
+	CreatedAt           uint64            `json:"created_at"`
+	Shards              uint32            `json:"shards"`
+	Running             uint32            `json:"running"`
+	Parked              uint32            `json:"parked"`
+	Workers             uint32            `json:"workers"`
+	Health              string            `json:"health"`
+	Concerns            []Concern         `json:"concerns"`
+	Resized             bool              `json:"resized,omitempty"`
+	ResizeLeft          uint32            `json:"resize_left,omitempty"`
+	AutoResize          *AutoResize       `json:"auto_resize,omitempty"`
+	Lag                 *GroupLag         `json:"lag,omitempty"`
+	WatchedBy           []string          `json:"watched_by,omitempty"`
+	Unwatched           string            `json:"unwatched,omitempty"`
 	// These are as in weir.v1.Group.
 	MaxFailingShards *uint32        `json:"max_failing_shards,omitempty"`
 	ParkedOnRequest  uint32         `json:"parked_on_request,omitempty"`
@@ -65,6 +68,14 @@ func (g *Group) DescribeFailing() string {
 		names = append(names, s.Shard)
 	}
 	return fmt.Sprintf("%d (tolerated: %d): %s%s", g.Failing, g.ToleratedFailing, strings.Join(names, ", "), textIf(int(g.Failing) > len(names), ", ..."))
+}
+
+// DescribeCheckpoints returns nothing for a group that has neither an interval nor an action for them.
+func (g *Group) DescribeCheckpoints() string {
+	if g.CheckpointEveryMS == 0 {
+		return textIf(g.HasCheckpointAction, "on request, with an action")
+	}
+	return fmt.Sprintf("every %s%s", time.Duration(g.CheckpointEveryMS)*time.Millisecond, textIf(g.HasCheckpointAction, ", with an action"))
 }
 
 // MaxFailing is the group's setting, or nothing for the default.
@@ -135,6 +146,7 @@ func GroupRow(g *weirv1.Group) Group {
 		Shards: g.GetShards(), Running: g.GetRunning(), Parked: g.GetParked(), Workers: g.GetWorkers(), Health: g.GetHealth(),
 		MaxShardsPerWorker: g.GetMaxShardsPerWorker(), Concerns: []Concern{}, Resized: g.GetResized(), ResizeLeft: g.GetResizeLeft(),
 		Protected: g.GetProtected(), HasAction: g.GetHasAction(), WatchedBy: g.GetWatchedBy(), Unwatched: g.GetUnwatched(),
+		HasCheckpointAction: g.GetHasCheckpointAction(), CheckpointEveryMS: g.GetCheckpointEveryMs(),
 		Barrier: GroupBarrierRow(g.GetBarrier()), Watermark: g.GetWatermark(), WatermarkHolder: WatermarkHolderRow(g.GetWatermarkHolder()),
 	}
 	if g != nil {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -134,9 +135,11 @@ func (d *difference) planCreation(want *definition, header func() *weirv1.Reques
 	d.Created, d.Changed, d.Added = true, true, want.shardNames()
 	d.compare((&definition{}).size(), want.size())
 	d.compare((&definition{}).rules(), want.rules())
+	d.compare((&definition{}).interval(), want.interval())
 	d.requests = append(d.requests, &weirv1.CreateGroupRequest{
 		Header: header(), Name: want.Name, Count: want.Count, Shards: d.Added, Placement: want.placement(),
 		MaxShardsPerWorker: want.MaxShardsPerWorker, Protected: want.Protected, MaxFailingShards: want.MaxFailingShards,
+		CheckpointEveryMs: want.checkpointEveryMS(),
 	})
 	if want.AutoResize != nil {
 		d.requests = append(d.requests, &weirv1.ResizeGroupRequest{Header: header(), Name: want.Name, AutoResize: want.AutoResize.message()})
@@ -149,6 +152,9 @@ func (d *difference) planSettings(have, want *definition, header func() *weirv1.
 			Header: header(), Name: want.Name, UpdateFields: fields, Placement: want.placement(),
 			MaxShardsPerWorker: want.MaxShardsPerWorker, Protected: want.Protected, MaxFailingShards: want.MaxFailingShards,
 		})
+	}
+	if want.CheckpointEvery != nil && len(d.compare(have.interval(), want.interval())) > 0 {
+		d.requests = append(d.requests, &weirv1.UpdateGroupRequest{Header: header(), Name: want.Name, CheckpointEveryMs: want.checkpointEveryMS()})
 	}
 	if want.AutoResize != nil { // the load decides the count, which the file must not undo
 		have.Count = want.Count
@@ -186,6 +192,14 @@ func (d *definition) rules() [][2]string {
 		{"max_failing_shards", maxFailing},
 		{"protected", call.DescribeIf(d.Protected, "true")},
 	}
+}
+
+func (d *definition) interval() [][2]string {
+	every := ""
+	if d.CheckpointEvery != nil && *d.CheckpointEvery != 0 {
+		every = time.Duration(*d.CheckpointEvery).String()
+	}
+	return [][2]string{{"checkpoint_every", every}}
 }
 
 // size lists the settings of a ResizeGroupRequest.

@@ -22,6 +22,8 @@ type groupBarrier struct {
 	Group string `arg:"" help:"Name of the group."`
 	Name  string `arg:"" help:"Name of the barrier. A name that is repeated means the same barrier."`
 
+	Checkpoint bool `help:"Request a checkpoint: each shard continues as soon as it has arrived, and the action runs beside them."`
+
 	Deadline time.Duration `help:"Cancel the barrier unless all shards arrive within this time. Default: the policy's barrier deadline."`
 	NoWait   bool          `xor:"mode" help:"Request the barrier, and do not wait for it."`
 	WaitOnly bool          `xor:"mode" help:"Wait for a barrier that a shard or another client opens, now or later."`
@@ -58,6 +60,8 @@ func (c *groupBarrier) check() error {
 		return call.Usage("%v", err)
 	case c.Force && !c.Cancel:
 		return call.Usage("--force applies only to a cancellation").Next("add --cancel, or omit --force")
+	case c.Checkpoint && (c.Cancel || c.WaitOnly):
+		return call.Usage("--checkpoint applies only to a request").Next("omit it; the name suffices")
 	case c.Deadline != 0 && (c.Cancel || c.WaitOnly):
 		return call.Usage("--deadline applies only to a request").Next("omit it; --for limits a wait")
 	case c.Deadline != 0 && (c.Deadline < time.Millisecond || c.Deadline.Milliseconds() > fsm.MaxBarrierTimeoutMS):
@@ -78,6 +82,7 @@ func checkGroup(x *call.Call, group string) error {
 
 func (c *groupBarrier) request(x *call.Call, header *weirv1.RequestHeader) error {
 	req := &weirv1.RequestBarrierRequest{Header: header, Group: c.Group, Name: c.Name, TimeoutMs: uint64(c.Deadline.Milliseconds())}
+	req.Checkpoint = c.Checkpoint
 	var b *weirv1.GroupBarrier
 	err := x.Mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
 		r, err := weirv1.NewGroupsClient(conn).RequestBarrier(ctx, req)

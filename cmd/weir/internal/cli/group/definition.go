@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"go.yaml.in/yaml/v3"
 
@@ -26,8 +27,21 @@ type definition struct {
 	MaxShardsPerWorker uint32            `json:"max_shards_per_worker,omitempty" yaml:"max_shards_per_worker,omitempty"`
 	MaxFailingShards   *uint32           `json:"max_failing_shards,omitempty"    yaml:"max_failing_shards,omitempty"`
 	Protected          bool              `json:"protected,omitempty"             yaml:"protected,omitempty"`
+	// CheckpointEvery is nil if the file leaves the interval as it is, since the workers may set it.
+	CheckpointEvery *interval `json:"checkpoint_every,omitempty" yaml:"checkpoint_every,omitempty"`
 	// Shards is nil if the file leaves them to a program.
 	Shards *[]shardName `json:"shards,omitempty" yaml:"shards,omitempty"`
+}
+
+// interval is exported as text, such as 1m0s.
+type interval time.Duration
+
+// MarshalText implements [encoding.TextMarshaler].
+func (i interval) MarshalText() ([]byte, error) { return []byte(time.Duration(i).String()), nil }
+
+// checkpointEveryMS is the setting as a request has it.
+func (d *definition) checkpointEveryMS() *uint64 {
+	return intervalMS((*time.Duration)(d.CheckpointEvery))
 }
 
 type autoResize struct {
@@ -67,6 +81,9 @@ func definitionOf(g *weirv1.Group) *definition {
 	d := &definition{
 		Name: g.GetName(), Count: g.GetCount(), Require: g.GetPlacement().GetRequire(), SpreadBy: g.GetPlacement().GetSpreadBy(),
 		MaxShardsPerWorker: g.GetMaxShardsPerWorker(), MaxFailingShards: g.MaxFailingShards, Protected: g.GetProtected(),
+	}
+	if ms := g.GetCheckpointEveryMs(); ms != 0 {
+		d.CheckpointEvery = new(interval(time.Duration(ms) * time.Millisecond))
 	}
 	if a := g.GetAutoResize(); a != nil {
 		d.AutoResize = &autoResize{Min: a.GetMinCount(), Max: a.GetMaxCount(), SplitLoad: a.GetSplitLoad(), MergeLoad: a.GetMergeLoad()}

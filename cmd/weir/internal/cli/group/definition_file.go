@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"time"
 
 	"go.yaml.in/yaml/v3"
 
@@ -38,7 +39,7 @@ func readFields(mapping configfile.Field, read func(configfile.Field) error) err
 }
 
 var definitionKeys = []string{
-	"name", "count", "auto_resize", "require", "spread_by", "max_shards_per_worker", "max_failing_shards", "protected", "shards",
+	"name", "count", "auto_resize", "require", "spread_by", "max_shards_per_worker", "max_failing_shards", "protected", "checkpoint_every", "shards",
 }
 
 func (d *definition) read(f configfile.Field) (err error) {
@@ -68,12 +69,26 @@ func (d *definition) read(f configfile.Field) (err error) {
 		*d.MaxFailingShards, err = f.Number()
 	case "protected":
 		d.Protected, err = f.Bool()
+	case "checkpoint_every":
+		d.CheckpointEvery, err = checkpointInterval(f)
 	case "shards":
 		err = d.readShards(f)
 	default:
 		err = unknownKey(f, definitionKeys...)
 	}
 	return err
+}
+
+func checkpointInterval(f configfile.Field) (*interval, error) {
+	text, err := f.Text()
+	if err != nil {
+		return nil, err
+	}
+	every, err := time.ParseDuration(text)
+	if isInRange := every >= fsm.MinCheckpointEveryMS*time.Millisecond && every <= fsm.MaxCheckpointEveryMS*time.Millisecond; err != nil || (every != 0 && !isInRange) {
+		return nil, configfile.ErrorAt(f.Line, "%s is %q", f.Name, text).Next("use a duration from 1s to 24h, such as 30s, or 0 for none")
+	}
+	return new(interval(every.Truncate(time.Millisecond))), nil
 }
 
 func groupName(f configfile.Field) (string, error) {

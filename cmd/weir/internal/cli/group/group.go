@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"google.golang.org/grpc"
 
@@ -50,11 +51,25 @@ type SettingFlags struct {
 	MaxShardsPerWorker *uint32 `placeholder:"N" help:"Give no worker more shards than this, even if some then have no owner. 0, the default, means no limit."`
 	MaxFailingShards   *uint32 `placeholder:"N" help:"Require action only when more shards than this fail. Default: a tenth of named shards, and none of a count."`
 	Protect            *bool   `negatable:"" help:"Reject every removal of the group, until an update with --no-protect."`
+
+	CheckpointEvery *time.Duration `placeholder:"DURATION" help:"Open a checkpoint at this interval, from 1s to 24h. 0 ends that. Default: the workers' setting."`
+}
+
+// intervalMS returns nil for nil. The cluster checks the range, so a duration that would round to 0 or less becomes one that is too short.
+func intervalMS(every *time.Duration) *uint64 {
+	switch {
+	case every == nil:
+		return nil
+	case *every == 0:
+		return new(uint64)
+	default:
+		return new(uint64(max(every.Milliseconds(), 1)))
+	}
 }
 
 // settings returns the flags that were given.
 func (f *SettingFlags) settings() *weirv1.UpdateGroupRequest {
-	given := &weirv1.UpdateGroupRequest{}
+	given := &weirv1.UpdateGroupRequest{CheckpointEveryMs: intervalMS(f.CheckpointEvery)}
 	if f.MaxShardsPerWorker != nil {
 		given.MaxShardsPerWorker = *f.MaxShardsPerWorker
 		given.UpdateFields = append(given.UpdateFields, "max_shards_per_worker")
@@ -106,6 +121,7 @@ func (c *groupCreate) Run(x *call.Call) error {
 	req := &weirv1.CreateGroupRequest{
 		Header: header, Name: c.Name, Count: c.Shards, Placement: rules,
 		MaxShardsPerWorker: settings.GetMaxShardsPerWorker(), Protected: settings.GetProtected(), MaxFailingShards: c.MaxFailingShards,
+		CheckpointEveryMs: intervalMS(c.CheckpointEvery),
 	}
 	return x.Mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
 		r, err := weirv1.NewGroupsClient(conn).CreateGroup(ctx, req)
@@ -128,16 +144,16 @@ type groupUpdate struct {
 	cluster.PlacementFlags
 	SettingFlags
 
-	ClearAction bool `help:"Let barriers complete without an action, after a release that has removed it from all workers."`
+	ClearAction bool `help:"Let barriers or checkpoints complete without an action, after a release that has removed it from all workers."`
 }
 
 // Run changes a group's settings.
 func (c *groupUpdate) Run(x *call.Call) error {
 	req := c.settings()
 	req.ClearAction = c.ClearAction
-	if changesNoSetting := !c.Given() && len(req.GetUpdateFields()) == 0; changesNoSetting && !c.ClearAction {
+	if changesNoSetting := !c.Given() && len(req.GetUpdateFields()) == 0 && c.CheckpointEvery == nil; changesNoSetting && !c.ClearAction {
 		return call.Usage("nothing to update").
-			Next("use --require, --spread-by, --max-shards-per-worker, --max-failing-shards, --protect, --no-protect or --clear-action")
+			Next("use --require, --spread-by, --max-shards-per-worker, --max-failing-shards, --checkpoint-every, --protect, --no-protect or --clear-action")
 	}
 	rules, fields, err := c.Rules()
 	if err != nil {
@@ -154,7 +170,7 @@ func (c *groupUpdate) Run(x *call.Call) error {
 		if err != nil {
 			return err
 		}
-		if !c.Given() && c.MaxShardsPerWorker == nil && (c.MaxFailingShards != nil || c.ClearAction) {
+		if !c.Given() && c.MaxShardsPerWorker == nil && (c.MaxFailingShards != nil || c.ClearAction || c.CheckpointEvery != nil) {
 			return x.PrintDone(r.GetHeader(), call.Done{Group: c.Group}, "the settings of group %s are updated", c.Group)
 		}
 		if !c.Given() && c.MaxShardsPerWorker == nil {

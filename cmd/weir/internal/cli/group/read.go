@@ -120,6 +120,7 @@ func printGroup(x *call.Call, row *show.Group) error {
 		{"resize", row.Resize()},
 		{"barrier", row.Barrier.Describe()},
 		{"action", call.DescribeIf(row.HasAction, "required at each barrier")},
+		{"checkpoints", row.DescribeCheckpoints()},
 		{"watermark", row.DescribeWatermark()},
 		{"workers", call.Number(uint64(row.Workers))},
 		{"requires", show.Labels(row.Require)},

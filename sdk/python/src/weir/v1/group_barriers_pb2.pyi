@@ -94,7 +94,7 @@ class GetWatermarkResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., watermark: _Optional[int] = ..., holder: _Optional[_Union[WatermarkHolder, _Mapping]] = ...) -> None: ...
 
 class GroupBarrier(_message.Message):
-    __slots__ = ["actor", "arrivals", "arrivals_status", "arrived", "begun", "cancel_cause", "cancel_code", "canceling", "ended_at", "ended_before_request", "found_in_stream", "group", "missing", "name", "number", "open_ms", "opened_at", "opened_unix_ms", "requested_by", "shards", "state", "timeout_ms", "waits_for"]
+    __slots__ = ["actor", "arrivals", "arrivals_status", "arrived", "begun", "cancel_cause", "cancel_code", "canceling", "checkpoint", "ended_at", "ended_before_request", "found_in_stream", "group", "missing", "name", "number", "open_ms", "opened_at", "opened_unix_ms", "requested_by", "shards", "state", "timeout_ms", "waits_for"]
     ACTOR_FIELD_NUMBER: _ClassVar[int]
     ARRIVALS_FIELD_NUMBER: _ClassVar[int]
     ARRIVALS_STATUS_FIELD_NUMBER: _ClassVar[int]
@@ -103,6 +103,7 @@ class GroupBarrier(_message.Message):
     CANCELING_FIELD_NUMBER: _ClassVar[int]
     CANCEL_CAUSE_FIELD_NUMBER: _ClassVar[int]
     CANCEL_CODE_FIELD_NUMBER: _ClassVar[int]
+    CHECKPOINT_FIELD_NUMBER: _ClassVar[int]
     ENDED_AT_FIELD_NUMBER: _ClassVar[int]
     ENDED_BEFORE_REQUEST_FIELD_NUMBER: _ClassVar[int]
     FOUND_IN_STREAM_FIELD_NUMBER: _ClassVar[int]
@@ -126,6 +127,7 @@ class GroupBarrier(_message.Message):
     cancel_cause: str
     cancel_code: str
     canceling: bool
+    checkpoint: bool
     ended_at: int
     ended_before_request: bool
     found_in_stream: bool
@@ -141,7 +143,7 @@ class GroupBarrier(_message.Message):
     state: GroupBarrierState
     timeout_ms: int
     waits_for: str
-    def __init__(self, group: _Optional[str] = ..., name: _Optional[str] = ..., number: _Optional[int] = ..., state: _Optional[_Union[GroupBarrierState, str]] = ..., arrivals: _Optional[_Iterable[_Union[_barriers_pb2.Arrival, _Mapping]]] = ..., arrivals_status: _Optional[_Union[ArrivalsStatus, str]] = ..., shards: _Optional[int] = ..., arrived: _Optional[int] = ..., missing: _Optional[_Iterable[_Union[MissingShard, _Mapping]]] = ..., waits_for: _Optional[str] = ..., actor: _Optional[_Union[BarrierActor, _Mapping]] = ..., begun: bool = ..., canceling: bool = ..., cancel_cause: _Optional[str] = ..., requested_by: _Optional[str] = ..., found_in_stream: bool = ..., opened_at: _Optional[int] = ..., ended_at: _Optional[int] = ..., opened_unix_ms: _Optional[int] = ..., open_ms: _Optional[int] = ..., timeout_ms: _Optional[int] = ..., ended_before_request: bool = ..., cancel_code: _Optional[str] = ...) -> None: ...
+    def __init__(self, group: _Optional[str] = ..., name: _Optional[str] = ..., number: _Optional[int] = ..., state: _Optional[_Union[GroupBarrierState, str]] = ..., arrivals: _Optional[_Iterable[_Union[_barriers_pb2.Arrival, _Mapping]]] = ..., arrivals_status: _Optional[_Union[ArrivalsStatus, str]] = ..., shards: _Optional[int] = ..., arrived: _Optional[int] = ..., missing: _Optional[_Iterable[_Union[MissingShard, _Mapping]]] = ..., waits_for: _Optional[str] = ..., actor: _Optional[_Union[BarrierActor, _Mapping]] = ..., begun: bool = ..., canceling: bool = ..., cancel_cause: _Optional[str] = ..., requested_by: _Optional[str] = ..., found_in_stream: bool = ..., opened_at: _Optional[int] = ..., ended_at: _Optional[int] = ..., opened_unix_ms: _Optional[int] = ..., open_ms: _Optional[int] = ..., timeout_ms: _Optional[int] = ..., ended_before_request: bool = ..., cancel_code: _Optional[str] = ..., checkpoint: bool = ...) -> None: ...
 
 class ListGroupBarriersRequest(_message.Message):
     __slots__ = ["group", "read"]
@@ -174,16 +176,18 @@ class MissingShard(_message.Message):
     def __init__(self, shard: _Optional[str] = ..., node: _Optional[str] = ..., why: _Optional[str] = ..., reason: _Optional[str] = ..., detail: _Optional[str] = ...) -> None: ...
 
 class RequestBarrierRequest(_message.Message):
-    __slots__ = ["group", "header", "name", "timeout_ms"]
+    __slots__ = ["checkpoint", "group", "header", "name", "timeout_ms"]
+    CHECKPOINT_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     HEADER_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     TIMEOUT_MS_FIELD_NUMBER: _ClassVar[int]
+    checkpoint: bool
     group: str
     header: _common_pb2.RequestHeader
     name: str
     timeout_ms: int
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., group: _Optional[str] = ..., name: _Optional[str] = ..., timeout_ms: _Optional[int] = ...) -> None: ...
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., group: _Optional[str] = ..., name: _Optional[str] = ..., timeout_ms: _Optional[int] = ..., checkpoint: bool = ...) -> None: ...
 
 class RequestBarrierResponse(_message.Message):
     __slots__ = ["barrier", "header"]

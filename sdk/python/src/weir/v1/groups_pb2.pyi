@@ -52,7 +52,8 @@ class ChangeShardsResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., added: _Optional[int] = ...) -> None: ...
 
 class CreateGroupRequest(_message.Message):
-    __slots__ = ["count", "header", "max_failing_shards", "max_shards_per_worker", "name", "placement", "protected", "shards"]
+    __slots__ = ["checkpoint_every_ms", "count", "header", "max_failing_shards", "max_shards_per_worker", "name", "placement", "protected", "shards"]
+    CHECKPOINT_EVERY_MS_FIELD_NUMBER: _ClassVar[int]
     COUNT_FIELD_NUMBER: _ClassVar[int]
     HEADER_FIELD_NUMBER: _ClassVar[int]
     MAX_FAILING_SHARDS_FIELD_NUMBER: _ClassVar[int]
@@ -61,6 +62,7 @@ class CreateGroupRequest(_message.Message):
     PLACEMENT_FIELD_NUMBER: _ClassVar[int]
     PROTECTED_FIELD_NUMBER: _ClassVar[int]
     SHARDS_FIELD_NUMBER: _ClassVar[int]
+    checkpoint_every_ms: int
     count: int
     header: _common_pb2.RequestHeader
     max_failing_shards: int
@@ -69,7 +71,7 @@ class CreateGroupRequest(_message.Message):
     placement: _changefeeds_pb2.PlacementRules
     protected: bool
     shards: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., count: _Optional[int] = ..., shards: _Optional[_Iterable[str]] = ..., placement: _Optional[_Union[_changefeeds_pb2.PlacementRules, _Mapping]] = ..., max_shards_per_worker: _Optional[int] = ..., protected: bool = ..., max_failing_shards: _Optional[int] = ...) -> None: ...
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., count: _Optional[int] = ..., shards: _Optional[_Iterable[str]] = ..., placement: _Optional[_Union[_changefeeds_pb2.PlacementRules, _Mapping]] = ..., max_shards_per_worker: _Optional[int] = ..., protected: bool = ..., max_failing_shards: _Optional[int] = ..., checkpoint_every_ms: _Optional[int] = ...) -> None: ...
 
 class CreateGroupResponse(_message.Message):
     __slots__ = ["header", "id"]
@@ -126,15 +128,17 @@ class GetOwnerResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., owner: _Optional[_Union[Owner, _Mapping]] = ...) -> None: ...
 
 class Group(_message.Message):
-    __slots__ = ["auto_resize", "barrier", "concerns", "count", "created_at", "failing", "failing_shards", "has_action", "health", "highest_lags", "id", "lag", "max_failing_shards", "max_shards_per_worker", "name", "parked", "parked_on_request", "placement", "protected", "resize_left", "resized", "running", "shards", "status", "status_at", "tolerated_failing", "unwatched", "watched_by", "watermark", "watermark_holder", "workers"]
+    __slots__ = ["auto_resize", "barrier", "checkpoint_every_ms", "concerns", "count", "created_at", "failing", "failing_shards", "has_action", "has_checkpoint_action", "health", "highest_lags", "id", "lag", "max_failing_shards", "max_shards_per_worker", "name", "parked", "parked_on_request", "placement", "protected", "resize_left", "resized", "running", "shards", "status", "status_at", "tolerated_failing", "unwatched", "watched_by", "watermark", "watermark_holder", "workers"]
     AUTO_RESIZE_FIELD_NUMBER: _ClassVar[int]
     BARRIER_FIELD_NUMBER: _ClassVar[int]
+    CHECKPOINT_EVERY_MS_FIELD_NUMBER: _ClassVar[int]
     CONCERNS_FIELD_NUMBER: _ClassVar[int]
     COUNT_FIELD_NUMBER: _ClassVar[int]
     CREATED_AT_FIELD_NUMBER: _ClassVar[int]
     FAILING_FIELD_NUMBER: _ClassVar[int]
     FAILING_SHARDS_FIELD_NUMBER: _ClassVar[int]
     HAS_ACTION_FIELD_NUMBER: _ClassVar[int]
+    HAS_CHECKPOINT_ACTION_FIELD_NUMBER: _ClassVar[int]
     HEALTH_FIELD_NUMBER: _ClassVar[int]
     HIGHEST_LAGS_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
@@ -160,12 +164,14 @@ class Group(_message.Message):
     WORKERS_FIELD_NUMBER: _ClassVar[int]
     auto_resize: AutoResize
     barrier: _group_barriers_pb2.GroupBarrier
+    checkpoint_every_ms: int
     concerns: _containers.RepeatedCompositeFieldContainer[_overview_pb2.Concern]
     count: int
     created_at: int
     failing: int
     failing_shards: _containers.RepeatedCompositeFieldContainer[FailingShard]
     has_action: bool
+    has_checkpoint_action: bool
     health: str
     highest_lags: _containers.RepeatedCompositeFieldContainer[GroupLag]
     id: int
@@ -189,7 +195,7 @@ class Group(_message.Message):
     watermark: int
     watermark_holder: _group_barriers_pb2.WatermarkHolder
     workers: int
-    def __init__(self, id: _Optional[int] = ..., name: _Optional[str] = ..., status: _Optional[_Union[GroupStatus, str]] = ..., count: _Optional[int] = ..., placement: _Optional[_Union[_changefeeds_pb2.PlacementRules, _Mapping]] = ..., created_at: _Optional[int] = ..., shards: _Optional[int] = ..., running: _Optional[int] = ..., parked: _Optional[int] = ..., workers: _Optional[int] = ..., health: _Optional[str] = ..., concerns: _Optional[_Iterable[_Union[_overview_pb2.Concern, _Mapping]]] = ..., max_shards_per_worker: _Optional[int] = ..., resized: bool = ..., resize_left: _Optional[int] = ..., auto_resize: _Optional[_Union[AutoResize, _Mapping]] = ..., protected: bool = ..., lag: _Optional[_Union[GroupLag, _Mapping]] = ..., watched_by: _Optional[_Iterable[str]] = ..., unwatched: _Optional[str] = ..., barrier: _Optional[_Union[_group_barriers_pb2.GroupBarrier, _Mapping]] = ..., watermark: _Optional[int] = ..., watermark_holder: _Optional[_Union[_group_barriers_pb2.WatermarkHolder, _Mapping]] = ..., max_failing_shards: _Optional[int] = ..., status_at: _Optional[int] = ..., parked_on_request: _Optional[int] = ..., failing: _Optional[int] = ..., tolerated_failing: _Optional[int] = ..., failing_shards: _Optional[_Iterable[_Union[FailingShard, _Mapping]]] = ..., highest_lags: _Optional[_Iterable[_Union[GroupLag, _Mapping]]] = ..., has_action: bool = ...) -> None: ...
+    def __init__(self, id: _Optional[int] = ..., name: _Optional[str] = ..., status: _Optional[_Union[GroupStatus, str]] = ..., count: _Optional[int] = ..., placement: _Optional[_Union[_changefeeds_pb2.PlacementRules, _Mapping]] = ..., created_at: _Optional[int] = ..., shards: _Optional[int] = ..., running: _Optional[int] = ..., parked: _Optional[int] = ..., workers: _Optional[int] = ..., health: _Optional[str] = ..., concerns: _Optional[_Iterable[_Union[_overview_pb2.Concern, _Mapping]]] = ..., max_shards_per_worker: _Optional[int] = ..., resized: bool = ..., resize_left: _Optional[int] = ..., auto_resize: _Optional[_Union[AutoResize, _Mapping]] = ..., protected: bool = ..., lag: _Optional[_Union[GroupLag, _Mapping]] = ..., watched_by: _Optional[_Iterable[str]] = ..., unwatched: _Optional[str] = ..., barrier: _Optional[_Union[_group_barriers_pb2.GroupBarrier, _Mapping]] = ..., watermark: _Optional[int] = ..., watermark_holder: _Optional[_Union[_group_barriers_pb2.WatermarkHolder, _Mapping]] = ..., max_failing_shards: _Optional[int] = ..., status_at: _Optional[int] = ..., parked_on_request: _Optional[int] = ..., failing: _Optional[int] = ..., tolerated_failing: _Optional[int] = ..., failing_shards: _Optional[_Iterable[_Union[FailingShard, _Mapping]]] = ..., highest_lags: _Optional[_Iterable[_Union[GroupLag, _Mapping]]] = ..., has_action: bool = ..., has_checkpoint_action: bool = ..., checkpoint_every_ms: _Optional[int] = ...) -> None: ...
 
 class GroupLag(_message.Message):
     __slots__ = ["lag_ms", "limit_ms", "shard"]
@@ -434,7 +440,8 @@ class Shard(_message.Message):
     def __init__(self, name: _Optional[str] = ..., dispatcher: _Optional[int] = ..., phase: _Optional[_Union[_dispatchers_pb2.Phase, str]] = ..., node: _Optional[str] = ..., token: _Optional[int] = ..., failures: _Optional[int] = ..., parked: bool = ..., reason: _Optional[str] = ..., detail: _Optional[str] = ..., load: _Optional[int] = ..., working: bool = ..., error: _Optional[str] = ..., output: _Optional[str] = ..., since_unix_ms: _Optional[int] = ..., next_attempt_unix_ms: _Optional[int] = ..., pinned_node: _Optional[str] = ..., count: _Optional[int] = ..., predecessors: _Optional[str] = ..., cursors: _Optional[str] = ..., lag_ms: _Optional[int] = ..., parked_at: _Optional[int] = ...) -> None: ...
 
 class UpdateGroupRequest(_message.Message):
-    __slots__ = ["clear_action", "header", "max_failing_shards", "max_shards_per_worker", "name", "placement", "protected", "update_fields"]
+    __slots__ = ["checkpoint_every_ms", "clear_action", "header", "max_failing_shards", "max_shards_per_worker", "name", "placement", "protected", "update_fields"]
+    CHECKPOINT_EVERY_MS_FIELD_NUMBER: _ClassVar[int]
     CLEAR_ACTION_FIELD_NUMBER: _ClassVar[int]
     HEADER_FIELD_NUMBER: _ClassVar[int]
     MAX_FAILING_SHARDS_FIELD_NUMBER: _ClassVar[int]
@@ -443,6 +450,7 @@ class UpdateGroupRequest(_message.Message):
     PLACEMENT_FIELD_NUMBER: _ClassVar[int]
     PROTECTED_FIELD_NUMBER: _ClassVar[int]
     UPDATE_FIELDS_FIELD_NUMBER: _ClassVar[int]
+    checkpoint_every_ms: int
     clear_action: bool
     header: _common_pb2.RequestHeader
     max_failing_shards: int
@@ -451,7 +459,7 @@ class UpdateGroupRequest(_message.Message):
     placement: _changefeeds_pb2.PlacementRules
     protected: bool
     update_fields: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., placement: _Optional[_Union[_changefeeds_pb2.PlacementRules, _Mapping]] = ..., update_fields: _Optional[_Iterable[str]] = ..., max_shards_per_worker: _Optional[int] = ..., protected: bool = ..., max_failing_shards: _Optional[int] = ..., clear_action: bool = ...) -> None: ...
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., placement: _Optional[_Union[_changefeeds_pb2.PlacementRules, _Mapping]] = ..., update_fields: _Optional[_Iterable[str]] = ..., max_shards_per_worker: _Optional[int] = ..., protected: bool = ..., max_failing_shards: _Optional[int] = ..., clear_action: bool = ..., checkpoint_every_ms: _Optional[int] = ...) -> None: ...
 
 class UpdateGroupResponse(_message.Message):
     __slots__ = ["header"]

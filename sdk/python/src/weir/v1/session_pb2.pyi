@@ -108,10 +108,11 @@ class BarrierKey(_message.Message):
     def __init__(self, changefeed_id: _Optional[int] = ..., run: _Optional[int] = ..., at: _Optional[_Union[_common_pb2.Position, _Mapping]] = ...) -> None: ...
 
 class BarrierOrder(_message.Message):
-    __slots__ = ["action", "all", "arrivals", "key", "moves", "name", "newest_token", "owner_tokens", "pairs", "permission", "set_hash", "spared", "tables", "token", "traced", "watermark"]
+    __slots__ = ["action", "all", "arrivals", "checkpoint", "key", "moves", "name", "newest_token", "owner_tokens", "pairs", "permission", "set_hash", "spared", "tables", "token", "traced", "watermark"]
     ACTION_FIELD_NUMBER: _ClassVar[int]
     ALL_FIELD_NUMBER: _ClassVar[int]
     ARRIVALS_FIELD_NUMBER: _ClassVar[int]
+    CHECKPOINT_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     MOVES_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
@@ -128,6 +129,7 @@ class BarrierOrder(_message.Message):
     action: BarrierAction
     all: bool
     arrivals: _containers.RepeatedCompositeFieldContainer[_barriers_pb2.Arrival]
+    checkpoint: bool
     key: BarrierKey
     moves: _containers.RepeatedCompositeFieldContainer[TableMove]
     name: str
@@ -141,7 +143,7 @@ class BarrierOrder(_message.Message):
     token: int
     traced: bool
     watermark: int
-    def __init__(self, key: _Optional[_Union[BarrierKey, _Mapping]] = ..., action: _Optional[_Union[BarrierAction, str]] = ..., permission: _Optional[int] = ..., pairs: _Optional[_Iterable[_Union[Pair, _Mapping]]] = ..., all: bool = ..., set_hash: _Optional[int] = ..., tables: _Optional[_Iterable[_Union[_tables_pb2.TableRef, _Mapping]]] = ..., spared: _Optional[_Iterable[_Union[_tables_pb2.TableRef, _Mapping]]] = ..., traced: bool = ..., moves: _Optional[_Iterable[_Union[TableMove, _Mapping]]] = ..., name: _Optional[str] = ..., arrivals: _Optional[_Iterable[_Union[_barriers_pb2.Arrival, _Mapping]]] = ..., token: _Optional[int] = ..., watermark: _Optional[int] = ..., owner_tokens: _Optional[_Iterable[int]] = ..., newest_token: _Optional[int] = ...) -> None: ...
+    def __init__(self, key: _Optional[_Union[BarrierKey, _Mapping]] = ..., action: _Optional[_Union[BarrierAction, str]] = ..., permission: _Optional[int] = ..., pairs: _Optional[_Iterable[_Union[Pair, _Mapping]]] = ..., all: bool = ..., set_hash: _Optional[int] = ..., tables: _Optional[_Iterable[_Union[_tables_pb2.TableRef, _Mapping]]] = ..., spared: _Optional[_Iterable[_Union[_tables_pb2.TableRef, _Mapping]]] = ..., traced: bool = ..., moves: _Optional[_Iterable[_Union[TableMove, _Mapping]]] = ..., name: _Optional[str] = ..., arrivals: _Optional[_Iterable[_Union[_barriers_pb2.Arrival, _Mapping]]] = ..., token: _Optional[int] = ..., watermark: _Optional[int] = ..., owner_tokens: _Optional[_Iterable[int]] = ..., newest_token: _Optional[int] = ..., checkpoint: bool = ...) -> None: ...
 
 class BarrierReport(_message.Message):
     __slots__ = ["all", "earlier", "key", "name", "pairs", "permission", "set_hash", "spec", "traces", "values", "what"]
@@ -345,7 +347,7 @@ class PlacementReport(_message.Message):
     def __init__(self, placement: _Optional[_Union[PlacementPosition, _Mapping]] = ..., what: _Optional[_Union[ReportKind, str]] = ..., reason: _Optional[str] = ..., detail: _Optional[str] = ..., fatal: bool = ..., parts: _Optional[_Union[_common_pb2.ErrorParts, _Mapping]] = ..., newer_token: _Optional[int] = ..., notes: _Optional[str] = ...) -> None: ...
 
 class RegisterRequest(_message.Message):
-    __slots__ = ["address", "barriers", "boot_id", "clock_class", "cluster", "failsafe_ms", "gone", "group", "header", "highest_generation", "labels", "lease_ms", "lock_device", "lock_inode", "node", "protocol", "receipts", "resizable", "warm_up_ms", "weight"]
+    __slots__ = ["address", "barriers", "boot_id", "checkpoint_every_ms", "checkpoints", "clock_class", "cluster", "failsafe_ms", "gone", "group", "header", "highest_generation", "labels", "lease_ms", "lock_device", "lock_inode", "node", "protocol", "receipts", "resizable", "warm_up_ms", "weight"]
     class LabelsEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -356,6 +358,8 @@ class RegisterRequest(_message.Message):
     ADDRESS_FIELD_NUMBER: _ClassVar[int]
     BARRIERS_FIELD_NUMBER: _ClassVar[int]
     BOOT_ID_FIELD_NUMBER: _ClassVar[int]
+    CHECKPOINTS_FIELD_NUMBER: _ClassVar[int]
+    CHECKPOINT_EVERY_MS_FIELD_NUMBER: _ClassVar[int]
     CLOCK_CLASS_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
     FAILSAFE_MS_FIELD_NUMBER: _ClassVar[int]
@@ -376,6 +380,8 @@ class RegisterRequest(_message.Message):
     address: str
     barriers: BarrierSupport
     boot_id: str
+    checkpoint_every_ms: int
+    checkpoints: BarrierSupport
     clock_class: int
     cluster: str
     failsafe_ms: int
@@ -393,11 +399,12 @@ class RegisterRequest(_message.Message):
     resizable: bool
     warm_up_ms: int
     weight: int
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., cluster: _Optional[str] = ..., node: _Optional[str] = ..., address: _Optional[str] = ..., lease_ms: _Optional[int] = ..., clock_class: _Optional[int] = ..., protocol: _Optional[int] = ..., boot_id: _Optional[str] = ..., lock_device: _Optional[int] = ..., lock_inode: _Optional[int] = ..., highest_generation: _Optional[int] = ..., gone: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., weight: _Optional[int] = ..., group: _Optional[str] = ..., warm_up_ms: _Optional[int] = ..., resizable: bool = ..., receipts: bool = ..., failsafe_ms: _Optional[int] = ..., barriers: _Optional[_Union[BarrierSupport, str]] = ...) -> None: ...
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., cluster: _Optional[str] = ..., node: _Optional[str] = ..., address: _Optional[str] = ..., lease_ms: _Optional[int] = ..., clock_class: _Optional[int] = ..., protocol: _Optional[int] = ..., boot_id: _Optional[str] = ..., lock_device: _Optional[int] = ..., lock_inode: _Optional[int] = ..., highest_generation: _Optional[int] = ..., gone: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., weight: _Optional[int] = ..., group: _Optional[str] = ..., warm_up_ms: _Optional[int] = ..., resizable: bool = ..., receipts: bool = ..., failsafe_ms: _Optional[int] = ..., barriers: _Optional[_Union[BarrierSupport, str]] = ..., checkpoints: _Optional[_Union[BarrierSupport, str]] = ..., checkpoint_every_ms: _Optional[int] = ...) -> None: ...
 
 class RegisterResponse(_message.Message):
-    __slots__ = ["barriers", "cluster", "failsafe_ms", "group", "header", "heartbeat_ms", "incarnation", "lease_ms", "tick_ms"]
+    __slots__ = ["barriers", "checkpoints", "cluster", "failsafe_ms", "group", "header", "heartbeat_ms", "incarnation", "lease_ms", "tick_ms"]
     BARRIERS_FIELD_NUMBER: _ClassVar[int]
+    CHECKPOINTS_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
     FAILSAFE_MS_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
@@ -407,6 +414,7 @@ class RegisterResponse(_message.Message):
     LEASE_MS_FIELD_NUMBER: _ClassVar[int]
     TICK_MS_FIELD_NUMBER: _ClassVar[int]
     barriers: bool
+    checkpoints: bool
     cluster: str
     failsafe_ms: int
     group: str
@@ -415,7 +423,7 @@ class RegisterResponse(_message.Message):
     incarnation: int
     lease_ms: int
     tick_ms: int
-    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., cluster: _Optional[str] = ..., incarnation: _Optional[int] = ..., lease_ms: _Optional[int] = ..., tick_ms: _Optional[int] = ..., heartbeat_ms: _Optional[int] = ..., group: _Optional[str] = ..., failsafe_ms: _Optional[int] = ..., barriers: bool = ...) -> None: ...
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., cluster: _Optional[str] = ..., incarnation: _Optional[int] = ..., lease_ms: _Optional[int] = ..., tick_ms: _Optional[int] = ..., heartbeat_ms: _Optional[int] = ..., group: _Optional[str] = ..., failsafe_ms: _Optional[int] = ..., barriers: bool = ..., checkpoints: bool = ...) -> None: ...
 
 class Release(_message.Message):
     __slots__ = ["changefeed", "run", "watermark"]
