@@ -377,12 +377,12 @@ func (s *Shard) act(ctx context.Context, m *meeting, order *fsm.BarrierOrder) {
 		action.Token, action.Sequence, action.Watermark, action.Owners = uint64(order.Token), order.Key.At.TS, order.Watermark, order.Owners
 		action.Attempt = rand.Int64() //nolint:gosec // it is no secret
 		err := s.callAction(ctx, action)
+		if ctx.Err() != nil { // a function must return when it is canceled, so even nil says nothing about its work
+			return
+		}
 		if err == nil {
 			s.arrival.barriers.reportWritten(m, order, action.HasNamesake.Load())
 			s.awaitBriefly(m.ended)
-			return
-		}
-		if ctx.Err() != nil {
 			return
 		}
 		s.Log().Warn("the action of a barrier has failed, and is repeated until it succeeds", "barrier", m.Name, "shards_wait", !m.Checkpoint, "error", err)
