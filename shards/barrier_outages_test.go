@@ -147,6 +147,19 @@ func TestAFailingShardDoesNotHoldABarrierInTheStreamSilently(t *testing.T) {
 
 // Each new shard needs a moment for its first number, which is the time at which it was added.
 func TestTheWatermarkAdvancesWhileShardsComeAndGo(t *testing.T) {
+	requireWatermarkAdvances(t, shards.Config{Group: "g"}, 200)
+}
+
+func TestTheWatermarkAdvancesWhileShardsComeAndGoDuringACheckpointsAction(t *testing.T) {
+	action := func(ctx context.Context, _ *shards.Shard, _ shards.Barrier) error {
+		<-ctx.Done()
+		return ctx.Err()
+	}
+	requireWatermarkAdvances(t, shards.Config{Group: "g", OnCheckpoint: action, CheckpointEvery: time.Second}, 70)
+}
+
+func requireWatermarkAdvances(t *testing.T, config shards.Config, signUps int) {
+	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		cluster := shardstest.New(t)
 		groups := weirv1.NewGroupsClient(cluster.Client())
@@ -164,17 +177,21 @@ func TestTheWatermarkAdvancesWhileShardsComeAndGo(t *testing.T) {
 			}
 			for ctx.Err() == nil {
 				s.Advance(time.Now().UnixMilli())
-				time.Sleep(100 * time.Millisecond)
+				select {
+				case name := <-s.Barriers():
+					_ = s.Arrive(ctx, name, nil)
+				case <-time.After(100 * time.Millisecond):
+				}
 			}
 			return nil
 		}
 		cluster.CreateGroup("g", "first")
 		for range 3 {
-			cluster.Start(shards.Config{Group: "g"}, handle)
+			cluster.Start(config, handle)
 		}
 		time.Sleep(5 * time.Second)
 		const staying = 40
-		for i := range 200 {
+		for i := range signUps {
 			change := &weirv1.ChangeShardsRequest{Group: "g", Add: []string{strconv.Itoa(i)}}
 			if i >= staying {
 				change.Remove = []string{strconv.Itoa(i - staying)}

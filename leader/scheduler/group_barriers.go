@@ -86,9 +86,10 @@ func (p *planner) awaitsWatermark(row fsm.Dispatcher) bool {
 }
 
 // isWaveUnderWay reports whether the shard before the oldest newcomer has just started, and the watermark has not advanced since. A single
-// new shard therefore starts at once. So does any during a barrier, which waits for it.
+// new shard therefore starts at once. So does any during a barrier, whose shards wait for it. Checkpoints do not count, since one can
+// be open at all times.
 func (p *planner) isWaveUnderWay() bool {
-	if _, open := p.in.View.OpenGroupBarrier(p.group.ID); open {
+	if b, open := p.in.View.OpenGroupBarrier(p.group.ID); open && b.StopsShards() {
 		return false
 	}
 	for row := range p.in.View.AbsentDispatchers(p.group.ID) {
