@@ -227,3 +227,25 @@ def test_advance_inside_a_transaction_takes_effect_at_its_commit(store):
         assert reached.number == 0
     assert reached.number == 7
     other.close()
+
+
+def checkpoint_attempt(shard, name, token):
+    """Makes the shard run a new attempt of a checkpoint's action."""
+    barrier = participant_of(shard).checkpoint_action = weir.Barrier(name, (), token=token)
+    barrier._record.is_checkpoint, barrier._record.is_of_interval = True, name.startswith("interval-")
+    barrier._record.instance = int(name.rpartition("-")[2])
+    return barrier
+
+
+def test_once_refuses_a_stale_checkpoint(store):
+    shard = store.shard(1)
+
+    def commit(name, token):
+        store.db.once(shard, checkpoint_attempt(shard, name, token), lambda tx: tx.execute(store.insert(token)))
+
+    for name, token in [("interval-10", 11), ("interval-10", 12), ("interval-20", 21), ("mine-1", 30), ("mine-1", 31)]:
+        commit(name, token)
+    for name, token in [("interval-10", 12), ("interval-15", 16), ("interval-25", 26), ("mine-2", 29)]:
+        with pytest.raises(weir.WeirError, match="FENCED"):
+            commit(name, token)
+    assert store.values() == [11, 21, 30]

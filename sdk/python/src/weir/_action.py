@@ -1,18 +1,21 @@
-"""Runs `Config.on_barrier` for a shard that has the leader's permission."""
+"""Runs `Config.on_barrier` or `Config.on_checkpoint` for a shard that has the leader's permission."""
 
+import re
 from collections.abc import Callable
 from typing import Any
 
-from weir._arrival import Arrival, Barrier, Record, at_barrier
+from weir._arrival import Arrival, Barrier, Record, at_barrier, in_checkpoint
 from weir._barriers import Meeting, pair_of
 from weir._calls import Call, Caller, is_async
 from weir._lease import now
 from weir._log import log
 from weir._open_calls import OpenCalls
-from weir._shard import Shard, ownership_of, participant_of
+from weir._shard import CHECKPOINT_ACTION, Shard, ownership_of, participant_of
 from weir.v1.session_pb2 import BarrierOrder
 
 MIN_DELAY, MAX_DELAY = 0.1, 5.0
+# The token in the name of one of the interval's checkpoints.
+INTERVAL_NAME = re.compile(r"interval-([0-9]+)")
 
 
 class Action:
@@ -50,9 +53,19 @@ class Action:
             if not self.call.done:
                 return
             self._finish(self.call)
-        self._follow(self._participant.meeting)
+        self._follow(self._subject())
         if self._meeting and self._function and now() >= self._retry_at and self._may_run():
             self._start(self._function, self._meeting.name)
+
+    def _stall_source(self) -> object:
+        return self
+
+    def _subject(self) -> Meeting | None:
+        return self._participant.meeting
+
+    def _publish(self, barrier: Barrier | None) -> None:
+        """Tells `once` and the shard's waits which attempt is running."""
+        self._participant.action = barrier
 
     def _may_run(self) -> bool:
         return not (self._is_cancelled or self._shard.stopping.is_set() or self._ownership.loss())
@@ -62,7 +75,7 @@ class Action:
         if order is None or pair_of(order.pairs[0]) != self._participant.pair:
             if self._meeting:
                 self._meeting = None
-                self._ownership.clear_stall(self)
+                self._ownership.clear_stall(self._stall_source())
         elif order is not self._order:
             self._meeting, self._order = meeting, order
             self._since, self._retry_at, self._delay = now(), 0.0, MIN_DELAY
@@ -72,22 +85,29 @@ class Action:
         arrived = [a.token for a in order.arrivals]
         # The barrier's number begins again in a new or restored group. Tokens never do.
         self._record = Record((max(arrived, default=0) + order.key.at.ts * 1_000_003) % 2**63)
+        self._record.is_checkpoint = order.checkpoint
+        if order.checkpoint and (match := INTERVAL_NAME.fullmatch(name)):
+            self._record.instance, self._record.is_of_interval = int(match[1]), True
         # A server of release 0.7.0 names no owners. The action would shut nobody out, so the arrivals stand in.
         self._record.owners = frozenset(order.owner_tokens or arrived)
         self._record.newest_token = order.newest_token or max(arrived, default=0)
         barrier = Barrier(name, tuple(Arrival(a.shard, a.count, a.value) for a in order.arrivals),
                           token=order.token, sequence=order.key.at.ts, watermark=order.watermark, _record=self._record)
 
-        def in_thread(shard: Shard) -> object:
+        def enter() -> None:
             at_barrier.set(True)
+            in_checkpoint.set(barrier if order.checkpoint else None)
+
+        def in_thread(shard: Shard) -> object:
+            enter()
             return self._returned(function(shard, barrier))
 
         async def in_task(shard: Shard) -> object:
-            at_barrier.set(True)
+            enter()
             return self._returned(await function(shard, barrier))
 
         self._has_succeeded = False
-        self._participant.action = barrier
+        self._publish(barrier)
         self.call = self._caller.start(in_task if is_async(function) else in_thread, self._shard, inner=OpenCalls())
 
     def _returned(self, result: object) -> object:
@@ -96,17 +116,40 @@ class Action:
         return result
 
     def _finish(self, call: Call) -> None:
-        self.call = self._participant.action = None
+        self.call = None
+        self._publish(None)
         self._participant.signal.notify()
         meeting = self._meeting
         if meeting and self._has_succeeded and call.error is None:
             self._participant.barriers.report_written(meeting, self._order, self._record.has_namesake)
             self._meeting = None
-            self._ownership.clear_stall(self)
+            self._ownership.clear_stall(self._stall_source())
         elif meeting and self._may_run():
-            log.warning("the action of barrier %r has failed; all shards wait until it succeeds", meeting.name,
+            log.warning("the action of barrier %r has failed, and is repeated until it succeeds", meeting.name,
                         exc_info=call.error)
             detail = f"the action of barrier {meeting.name!r} fails: {call.detail}"
-            self._ownership.set_stall(self, "BARRIER_ACTION_FAILED", detail, self._since)
+            self._ownership.set_stall(self._stall_source(), "BARRIER_ACTION_FAILED", detail, self._since)
             self._retry_at = now() + self._delay
             self._delay = min(2 * self._delay, MAX_DELAY)
+
+
+class CheckpointAction(Action):
+    """Any running shard can get it. A stale attempt is fenced by its token, so nothing waits for one to return."""
+
+    def advance(self) -> None:
+        meeting = self._meeting
+        if self.call and meeting and not (meeting.is_open and meeting is self._subject()):
+            self.call.cancel_task()
+            self.call = None
+            self._publish(None)
+        super().advance()
+
+    def _stall_source(self) -> object:
+        return CHECKPOINT_ACTION
+
+    def _subject(self) -> Meeting | None:
+        meeting = self._participant.barriers.newest
+        return meeting if meeting.is_checkpoint else None
+
+    def _publish(self, barrier: Barrier | None) -> None:
+        self._participant.checkpoint_action = barrier

@@ -7,6 +7,8 @@ writes nothing until it has learned that the barrier has ended:
 - Arriving closes the shard's write gate, and waits for its open transactions. That also stops its other threads.
 - A shard that stops waiting, as in a move, gives up its ownership at once, and so cannot flush anything.
 - A shard that starts after the action has begun is held before its handler is called.
+
+At a checkpoint, a shard only pauses to read its value. Nothing that its action does holds the handler.
 """
 
 import re
@@ -29,7 +31,7 @@ from weir.v1.session_pb2 import BarrierOrder
 if TYPE_CHECKING:
     from weir._shard import Ownership
 
-MAX_NAME, MAX_VALUE = 128, 256
+MAX_NAME = 128
 # For how long a shard may be unable to open a barrier before that is a stall.
 BLOCKED_AFTER = 10.0
 # This reason is never reported. The shard was being stopped anyway.
@@ -38,6 +40,8 @@ BY_HANDLER, BY_POLLS = "handler", "polls"
 
 # Set in `on_barrier` and `arrival_value`, for which the barrier waits, and which therefore must not wait for it.
 at_barrier = ContextVar("weir_at_barrier", default=False)
+# Set in `on_checkpoint`, whose transactions are neither the progress nor the failures of the handler.
+in_checkpoint: ContextVar["Barrier | None"] = ContextVar("weir_checkpoint", default=None)
 
 
 class Arrival(NamedTuple):
@@ -50,7 +54,10 @@ class Arrival(NamedTuple):
 
 @dataclass(frozen=True)
 class Barrier:
-    """A point at which all shards of a group have stopped; see `Config.on_barrier`."""
+    """A point at which all shards of a group have stopped, or for a checkpoint, which each has passed.
+
+    See `Config.on_barrier` and `Config.on_checkpoint`.
+    """
 
     name: str
     arrivals: tuple[Arrival, ...]
@@ -68,7 +75,10 @@ class Barrier:
     It goes back when the cluster is restored or the group is created again, so only the token can fence.
     """
     watermark: int = field(default=0, kw_only=True, compare=False)
-    """The group's watermark when the action first began. It is 0 outside an action and below feature level 9."""
+    """The group's watermark when the action first began, or at the opening of a checkpoint, so that the values cover it.
+
+    It is 0 outside an action and below feature level 9.
+    """
     _attempt: int = field(default_factory=lambda: secrets.randbits(63), init=False, repr=False, compare=False)
     _record: "Record" = field(default_factory=lambda: Record(0), repr=False, compare=False)
 
@@ -84,6 +94,9 @@ class Record:
     owners: frozenset[int] = frozenset()
     """The tokens of the group's placements, at a time when the cluster had issued none after `newest_token`."""
     newest_token: int = 0
+    is_checkpoint: bool = False
+    is_of_interval: bool = False
+    """The interval's checkpoints share one record, and their instances rise."""
 
     def has_ended(self, token: int) -> bool:
         """Reports whether a token of one of the group's shards belongs to a former owner."""
@@ -97,13 +110,18 @@ def check_name(name: str) -> None:
                          "without a space at either end")
 
 
-def checked_value(value: object) -> str:
+def checked_value(value: object, limit: int) -> str:
     if not isinstance(value, str):
         raise TypeError(f"a shard arrives with a str, not with {type(value).__name__}")
-    if len(value.encode()) > MAX_VALUE:
+    if len(value.encode()) > limit:
         raise ValueError(f"a shard cannot arrive with this value of {len(value.encode())} bytes; use at most "
-                         f"{MAX_VALUE} bytes of UTF-8, such as an offset or the name of a file that has the rest")
+                         f"{limit} bytes of UTF-8, such as an offset or the name of a file that has the rest")
     return value
+
+
+def unrecorded_write() -> WeirError:
+    return WeirError("BARRIER_ACTION_UNRECORDED", "the action of a barrier can run more than once, and so could this "
+                     "transaction; write with once, and read with read_only=True")
 
 
 class Participant:
@@ -116,6 +134,8 @@ class Participant:
         self.pair: Pair = (0, 0)
         self.meeting: Meeting | None = None  # at which it has arrived
         self.action: Barrier | None = None  # of the attempt that is running
+        self.checkpoint_action: Barrier | None = None  # the same for a checkpoint, for which the shard does not wait
+        self._handed_over: Meeting | None = None  # the latest checkpoint at which it has arrived
         self.is_waiting = False  # for others, which suspends the progress deadline
         self._waited: tuple[float | None, float] = (None, 0.0)  # the time of a progress, and the waits since
         self._held_at: Meeting | None = None
@@ -167,10 +187,14 @@ class Participant:
             raise RuntimeError("the handler asks for requested barriers, and also calls poll or consume, which arrive "
                                "by themselves; pass arrive=False to those, so that only the handler decides")
 
+    def is_asked_by(self, meeting: Meeting) -> bool:
+        """Reports whether the shard should arrive at its next clean point."""
+        return meeting.asks_all and self._handed_over is not meeting
+
     def requested(self) -> str | None:
         self.decide_by(BY_HANDLER)
         meeting = self.barriers.newest
-        return meeting.name if meeting.asks_all and self.meeting is not meeting else None
+        return meeting.name if self.is_asked_by(meeting) and self.meeting is not meeting else None
 
     def await_request(self, until: float) -> Steps[str | None]:
         while not self._stopping.is_set() and not self._ownership.loss():
@@ -182,10 +206,7 @@ class Participant:
     def await_gate(self) -> Steps[Writer]:
         while not (writer := self.gate.enter()):
             if at_barrier.get():
-                raise WeirError(
-                    "BARRIER_ACTION_UNRECORDED", "the action of a barrier can run more than once, and so could this "
-                    "transaction; write with once, and read with read_only=True",
-                )
+                raise unrecorded_write()
             self._ownership.check()
             yield None
         return writer
@@ -203,7 +224,8 @@ class Participant:
                             "weir cluster upgrade, and restart the worker")
         yield from self._take_turn()
         with self._ending_turn():
-            if name in self.barriers.requested:
+            is_checkpoint = dict(self.barriers.requested).get(name)
+            if is_checkpoint is not None:
                 is_committed = None
             elif self._ownership.tenure.has_action and not is_committed:
                 raise WeirError(
@@ -215,17 +237,19 @@ class Participant:
                 meeting = self.barriers.newest
                 if meeting.is_open and meeting.name == name:
                     return (yield from self._meet(meeting, value_of))
-                if meeting.asks_all:
+                if is_checkpoint:  # it has ended, and nobody needs the value
+                    return None
+                if self.is_asked_by(meeting):
                     with suppress(BarrierCanceled):
                         yield from self._meet(meeting, value_of)
                 elif (yield from self._seek(name, meeting, is_committed)):
                     return None
 
     def arrive_if_asked(self, value_of: Callable[[], object]) -> Steps[None]:
-        """Returns when the requested barrier, if there is one, has ended in any way."""
+        """Arrives at the requested barrier, if there is one, and returns when the shard may continue."""
         yield from self._take_turn()
         with self._ending_turn(), suppress(BarrierCanceled):
-            if (meeting := self.barriers.newest).asks_all:
+            if self.is_asked_by(meeting := self.barriers.newest):
                 yield from self._meet(meeting, value_of)
 
     def _take_turn(self) -> Steps[None]:
@@ -275,7 +299,21 @@ class Participant:
             raise BarrierCanceled.of(name)
         return search.has_ended
 
+    def _hand_over(self, meeting: Meeting, value_of: Callable[[], object]) -> Steps[None]:
+        """Arrives at a checkpoint. A cancellation is no error, because the shard continues either way."""
+        if not self.is_asked_by(meeting):
+            return
+        self.gate.close()
+        try:
+            value = yield from self._come_to_rest(meeting, value_of)
+            self._handed_over = meeting
+            self.barriers.arrive(meeting, self.pair, value)
+        finally:
+            self.gate.open()
+
     def _meet(self, meeting: Meeting, value_of: Callable[[], object]) -> Steps[None]:
+        if meeting.is_checkpoint:
+            return (yield from self._hand_over(meeting, value_of))
         self.gate.close()
         try:
             value = yield from self._come_to_rest(meeting, value_of)
@@ -309,7 +347,7 @@ class Participant:
             raise self._ownership.give_up("HANDLER_FAILED", detail)
         previous = at_barrier.set(True)
         try:
-            value = checked_value((yield from resolved(value_of())))
+            value = checked_value((yield from resolved(value_of())), self.barriers.max_value)
         finally:
             at_barrier.reset(previous)
         self._check()

@@ -19,6 +19,7 @@ GATHER_FOR = 1.0
 # For a shard that the cluster does not know to be running yet.
 RETRY_SOON = 0.1
 MAX_ARRIVALS = 2000
+MAX_ARRIVAL_BYTES = 256 * MAX_ARRIVALS
 # Leaves room for the other reports in the 16 that a message may have.
 MAX_FINDS = 8
 # As many as the cluster remembers.
@@ -32,6 +33,7 @@ class Meeting:
         self.key = notice.key
         self.name: str = notice.name
         self.is_open = bool(notice.name)
+        self.is_checkpoint: bool = notice.checkpoint
         self.canceled = False
         self._is_requested = notice.action == pb.BARRIER_ACTION_ARRIVE
         self.values: dict[Pair, str] = {}  # of the shards that have arrived
@@ -49,9 +51,16 @@ class Meeting:
         """Returns the action's outcome, or else the new arrivals. Without any, it repeats one to get a response."""
         if self.written:
             return self.written
-        pairs = list(self.uncounted)[:MAX_ARRIVALS] or [next(iter(self.values))]
-        values = [self.values[pair] for pair in pairs]
-        return pb.BarrierReport(key=self.key, what=pb.BARRIER_SAID_WAITING, pairs=map(_message, pairs), values=values)
+        report, size = pb.BarrierReport(key=self.key, what=pb.BARRIER_SAID_WAITING), 0
+        for pair in list(self.uncounted)[:MAX_ARRIVALS] or [next(iter(self.values))]:
+            report.pairs.append(_message(pair))
+            report.values.append(self.values[pair])
+            if (size := size + len(self.values[pair].encode())) >= MAX_ARRIVAL_BYTES:
+                break
+        return report
+
+    def has_nothing_to_report(self) -> bool:
+        return not self.values and not self.written
 
 
 @dataclass
@@ -77,6 +86,11 @@ def _message(pair: Pair) -> pb.Pair:
     return pb.Pair(dispatcher=pair[0], epoch=pair[1])
 
 
+def _is_full(report: pb.BarrierReport) -> bool:
+    """Reports whether further arrivals may have been left for the next message."""
+    return len(report.pairs) == MAX_ARRIVALS or sum(len(v.encode()) for v in report.values) >= MAX_ARRIVAL_BYTES
+
+
 def pair_of(message: pb.Pair) -> Pair:
     return message.dispatcher, message.epoch
 
@@ -84,11 +98,13 @@ def pair_of(message: pb.Pair) -> Pair:
 class Barriers:
     """Any thread may use it. A forked child fails the ownership's check first, and so never takes the lock."""
 
-    def __init__(self, is_granted: bool, wake: Callable[[], None]) -> None:
+    def __init__(self, is_granted: bool, wake: Callable[[], None], has_checkpoints: bool = False) -> None:
         self.is_granted = is_granted
+        self.max_value = 4096 if has_checkpoints else 256  # in bytes
         self.newest = Meeting(pb.BarrierOrder())
-        # The names of the latest barriers that clients have requested. A handler may arrive after one was canceled.
-        self.requested: tuple[str, ...] = ()
+        # The latest barriers that were not found in a stream, and whether each is a checkpoint. A handler may arrive
+        # after one has ended.
+        self.requested: tuple[tuple[str, bool], ...] = ()
         self._wake = wake
         self._lock = threading.Lock()
         self._awaited: set[Meeting] = set()
@@ -112,7 +128,7 @@ class Barriers:
             for meeting in self._awaited.copy():
                 meeting.values.pop(pair, None)
                 meeting.uncounted.discard(pair)
-                if not meeting.values:
+                if meeting.has_nothing_to_report():
                     self._awaited.remove(meeting)
                 self._hurry(meeting)
 
@@ -135,7 +151,7 @@ class Barriers:
             return old if named == known else None
         meeting = Meeting(notice)
         if meeting.asks_all:  # first, because the shards read both without the lock
-            self.requested = (*self.requested[-KEPT_NAMES:], notice.name)
+            self.requested = (*self.requested[-KEPT_NAMES:], (notice.name, notice.checkpoint))
         self.newest = meeting
         old.report_at = 0.0  # it has ended, and the response will say how
         self._notify_all()
@@ -146,6 +162,8 @@ class Barriers:
             meeting.canceled = canceled  # first, because the shards read both without the lock
             meeting.is_open = False
             self._awaited.discard(meeting)
+            for search in self._searches.values():  # this is their turn, before the interval's next checkpoint
+                search.report_at = 0.0
             self._notify_all()
 
     def _notify_all(self) -> None:
@@ -178,6 +196,8 @@ class Barriers:
                 key=meeting.key, what=what, pairs=order.pairs, permission=order.permission,
             )
             meeting.report_at = 0.0
+            if meeting.is_open:  # no shard of this worker may have arrived at a checkpoint
+                self._awaited.add(meeting)
 
     def seek(self, name: str, pair: Pair, is_uncommitted: bool) -> Search:
         """Asks the leader to open a barrier, until `end_search`."""
@@ -230,7 +250,7 @@ class Barriers:
                         self._answer_meeting(subject, report, pair_of(pair), answer)
                     else:
                         self._answer_search(subject, answer)
-                if len(report.pairs) == MAX_ARRIVALS:
+                if _is_full(report):
                     subject.report_at = 0.0
             self._in_flight = []
 
@@ -247,6 +267,8 @@ class Barriers:
         elif report.what != pb.BARRIER_SAID_WAITING:
             if answer != pb.REPORT_ANSWER_COUNTED and meeting.written is report:  # another placement runs the action
                 meeting.written = None
+            if meeting.has_nothing_to_report():
+                self._awaited.discard(meeting)
         elif answer == pb.REPORT_ANSWER_RETRY:
             meeting.report_at = min(meeting.report_at, now() + RETRY_SOON)
         else:  # a stale placement is stopped, and repeating its arrival would not help

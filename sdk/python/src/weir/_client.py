@@ -7,6 +7,7 @@ import time
 from collections.abc import Awaitable, Callable, Generator, Iterable
 from typing import Any, TypeVar
 
+from weir._action import INTERVAL_NAME
 from weir._api import Servers, backoff, is_retryable, new_header
 from weir._arrival import Arrival, Barrier
 from weir._config import Config
@@ -22,6 +23,8 @@ Calls = Generator[None, None, T]
 
 # How long a server may hold a call. It must respond well within the timeout of one attempt.
 WAIT_STEP = 1.0
+# For how long a request waits for one of the interval's checkpoints.
+TURN_PATIENCE = 60.0
 
 
 def _until(timeout: float | None) -> float:
@@ -96,14 +99,27 @@ class _Requests:
         )
         return self._call("SetShards", request, SetShardsResponse, until)
 
-    def request_barrier(self, name: str, deadline: float | None, until: float) -> Calls[Barrier]:
+    def request_barrier(self, name: str, deadline: float | None, until: float, checkpoint: bool) -> Calls[Barrier]:
         if deadline is not None and not deadline > 0:
             raise ValueError("the deadline of a barrier must be positive")
         request = pb.RequestBarrierRequest(
             header=new_header(), group=self._group, name=name, timeout_ms=math.ceil((deadline or 0) * 1000),
+            checkpoint=checkpoint,
         )
-        response = yield from self._call("RequestBarrier", request, pb.RequestBarrierResponse, until)
-        return (yield from self.follow(response.barrier, until))
+        patient_until = min(until, now() + TURN_PATIENCE)
+        while True:
+            try:  # the server holds the request back while one of the interval's checkpoints is open
+                response = yield from self._call("RequestBarrier", request, pb.RequestBarrierResponse, until)
+            except WeirError as error:
+                if error.reason != "BARRIER_OPEN" or now() >= patient_until:
+                    raise
+                found = yield from self._call("GetGroup", GetGroupRequest(name=self._group), GetGroupResponse, until)
+                if found.group.HasField("barrier") and not INTERVAL_NAME.fullmatch(found.group.barrier.name):
+                    raise
+                request.header.CopyFrom(new_header())
+                yield
+            else:
+                return (yield from self.follow(response.barrier, until))
 
     def follow(self, barrier: pb.GroupBarrier, until: float) -> Calls[Barrier]:
         """Once it knows the barrier's number, a later barrier of the same name cannot be taken for it."""
@@ -207,7 +223,11 @@ class Client:
 
         The cluster cancels it unless its action begins within `deadline` seconds, or by default the policy's deadline.
         """
-        return _block(self._requests.request_barrier(name, deadline, _until(timeout)))
+        return _block(self._requests.request_barrier(name, deadline, _until(timeout), checkpoint=False))
+
+    def request_checkpoint(self, name: str, *, deadline: float | None = None, timeout: float | None = None) -> Barrier:
+        """Is `request_barrier` for a checkpoint, at which no shard waits."""
+        return _block(self._requests.request_barrier(name, deadline, _until(timeout), checkpoint=True))
 
     def wait_barrier(self, name: str, *, timeout: float | None = None) -> Barrier:
         """Returns a barrier once it has completed, or raises `BarrierCanceled`. It need not have been opened yet."""
@@ -260,7 +280,12 @@ class AsyncClient:
     async def request_barrier(
         self, name: str, *, deadline: float | None = None, timeout: float | None = None,
     ) -> Barrier:
-        return await _suspend(self._requests.request_barrier(name, deadline, _until(timeout)))
+        return await _suspend(self._requests.request_barrier(name, deadline, _until(timeout), checkpoint=False))
+
+    async def request_checkpoint(
+        self, name: str, *, deadline: float | None = None, timeout: float | None = None,
+    ) -> Barrier:
+        return await _suspend(self._requests.request_barrier(name, deadline, _until(timeout), checkpoint=True))
 
     async def wait_barrier(self, name: str, *, timeout: float | None = None) -> Barrier:
         return await _suspend(self._requests.follow(pb.GroupBarrier(name=name), _until(timeout)))

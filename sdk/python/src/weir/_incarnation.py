@@ -62,7 +62,7 @@ class Incarnation:
         self, registered: pb.RegisterResponse, tenure: Tenure, handlers: Handlers, servers: Servers, waker: Waker,
     ) -> None:
         self.lease = Lease(tenure.lease, registered.failsafe_ms / 1000 if handlers.config.failsafe else 0.0)
-        self._barriers = Barriers(registered.barriers, waker.wake)
+        self._barriers = Barriers(registered.barriers, waker.wake, registered.checkpoints)
         self.placements = Placements(handlers, tenure, self._barriers)
         self.lapses = 0
         self._registered = registered

@@ -36,6 +36,8 @@ class Membership:
             weight=config.weight, warm_up_ms=round(config.warm_up_timeout * 1000) if config.warm_up else 0,
             failsafe_ms=round(config.failsafe.limit * 1000) if config.failsafe else 0,
             barriers=pb.BARRIER_SUPPORT_ACTS if config.on_barrier else pb.BARRIER_SUPPORT_ARRIVES,
+            checkpoints=pb.BARRIER_SUPPORT_ACTS if config.on_checkpoint else pb.BARRIER_SUPPORT_ARRIVES,
+            checkpoint_every_ms=round((config.checkpoint_every or 0) * 1000),
         )
 
     def observe_generation(self, generation: int) -> None:
@@ -81,6 +83,10 @@ class Membership:
         """
         exists = self._ensure_group(create=not self._generation)
         registered = self._servers.call("NodeSession/Register", self._request, pb.RegisterResponse)
+        if (self._config.on_checkpoint or self._config.checkpoint_every) and not registered.checkpoints:
+            # A server of release 0.7.0 ignores the request.
+            raise ValueError("FEATURE_LEVEL: the worker uses checkpoints, and the servers have none; upgrade the "
+                             "servers, and run weir cluster upgrade")
         generation = registered.incarnation >> GENERATION_SHIFT
         joined_before = self._generation != 0
         if exists:

@@ -63,7 +63,8 @@ def has_failed_worker() -> bool:
 def _functions(config: Config, handler: Handler) -> list[object]:
     store = (config.failsafe.claim, config.failsafe.confirm) if config.failsafe else ()
     measure = config.lag.measure if config.lag else None
-    optional = (config.warm_up, config.on_barrier, config.barrier_committed, config.arrival_value, measure, *store)
+    at_barriers = (config.on_barrier, config.on_checkpoint, config.barrier_committed, config.arrival_value)
+    optional = (config.warm_up, *at_barriers, measure, *store)
     return [handler, *(function for function in optional if function is not None)]
 
 

@@ -197,6 +197,11 @@ BARRIER_MARK = """UPDATE weir_shard_cursor SET last_id = ${attempt}
 WHERE group_name = ${group} AND cursor_name = ':barrier' AND shard_count = -2 AND shard = ${barrier} \
 AND last_id <> ${attempt}"""
 
+CHECKPOINT_RAISE = """UPDATE weir_shard_cursor SET last_sequence = ${instance}, last_id = ${attempt}
+WHERE group_name = ${group} AND cursor_name = ':barrier' AND shard_count = -2 AND shard = ${barrier} \
+AND last_id <> ${attempt}
+  AND last_sequence <= ${instance}"""
+
 CLOCK_POSTGRES = "SELECT floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint"
 CLOCK_MYSQL = "SELECT TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6)) DIV 1000"
 CLOCK_SQLITE = "SELECT CAST(round((julianday('now') - 2440587.5) * 86400000) AS INTEGER)"

@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Hashable
 
+from weir._arrival import in_checkpoint
 from weir._calls import in_call
 from weir._errors import decisive, describe
 from weir._lease import now
@@ -61,6 +62,8 @@ class Attempt:
 
     def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
         """Tells health how the application's code has ended, if it has run."""
+        if in_checkpoint.get():
+            return
         if error is None:
             self.succeeded()
         elif self.caught:

@@ -1,5 +1,7 @@
 """The record that lets the action of a barrier commit only once: "Barriers" in docs/reference/sql-cursor.md."""
 
+from typing import Any
+
 from weir._arrival import Barrier
 from weir._errors import WeirError
 from weir._shard import Shard, participant_of
@@ -9,12 +11,15 @@ from weir._sql.dialects import Link, MySQL, unreadable
 from weir._sql.failures import Failure, classify
 
 MISUSED = "BARRIER_ONCE_MISUSED"
+# The rows that all checkpoints of a group share. No name of a barrier begins with a space.
+INTERVAL_ROW, TOKEN_ROW = " interval", " token"
 
 
 def require_action(shard: Shard, barrier: Barrier) -> None:
-    if participant_of(shard).action is not barrier:
+    participant = participant_of(shard)
+    if participant.action is not barrier and participant.checkpoint_action is not barrier:
         raise WeirError(MISUSED, f"this is not the action of barrier {barrier.name!r}; call once from "
-                        "Config.on_barrier, with its shard and barrier")
+                        "Config.on_barrier or on_checkpoint, with its shard and barrier")
 
 
 def prepare(link: Link) -> None:
@@ -45,15 +50,42 @@ def record(link: Link, barrier: Barrier) -> bool:
 
     It notes the attempt either way, because only the database can tell that two objects of one attempt lead to it.
     """
-    values = {"barrier": link.literal(barrier.name), "instance": barrier._record.instance, "attempt": barrier._attempt}
+    facts = barrier._record
+    row = INTERVAL_ROW if facts.is_of_interval else barrier.name
+    values = {"barrier": link.literal(row), "instance": facts.instance, "attempt": barrier._attempt}
+    if not _insert(link, values):
+        if link.execute(sql.BARRIER_MARK + " AND last_sequence = ${instance}", **values) == 1:
+            return False
+        if not (facts.is_of_interval and link.execute(sql.CHECKPOINT_RAISE, **values) == 1):
+            return _meet_other(link, barrier, values)
+    if facts.is_checkpoint:
+        _raise_token(link, barrier)
+    return True
+
+
+def _insert(link: Link, values: dict[str, Any]) -> bool:
     # ON DUPLICATE KEY UPDATE counts an unchanged row if the client has set CLIENT_FOUND_ROWS, as the ORMs do.
     ignore, ending = ("IGNORE ", "") if isinstance(link, MySQL) else ("", " ON CONFLICT DO NOTHING")
-    if link.execute(sql.BARRIER_INSERT + ending, ignore=ignore, **values) == 1:
-        return True
-    if link.execute(sql.BARRIER_MARK + " AND last_sequence = ${instance}", **values) == 1:
-        return False
+    return link.execute(sql.BARRIER_INSERT + ending, ignore=ignore, **values) == 1
+
+
+def _meet_other(link: Link, barrier: Barrier, values: dict[str, Any]) -> bool:
+    """Handles a record that is neither new, nor that of an earlier attempt."""
     if link.execute(sql.BARRIER_MARK, **values) != 1:
         raise WeirError(MISUSED, f"the action of barrier {barrier.name!r} has already called once for this database, "
                         "so a second function would never run; put all writes into one call")
+    if barrier._record.is_of_interval:
+        raise _stale()
     barrier._record.has_namesake = True
     return False
+
+
+def _raise_token(link: Link, barrier: Barrier) -> None:
+    """The fence of the shards cannot refuse a stale action, because a canceled one may still run on a current owner."""
+    values = {"barrier": link.literal(TOKEN_ROW), "instance": barrier.token, "attempt": barrier._attempt}
+    if not _insert(link, values) and link.execute(sql.CHECKPOINT_RAISE, **values) != 1:
+        raise _stale()
+
+
+def _stale() -> WeirError:
+    return WeirError("FENCED", "the action of a later checkpoint has committed in this database, so this one must not")
