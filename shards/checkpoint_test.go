@@ -96,3 +96,116 @@ func TestCheckpointActionThatFailsStopsNobody(t *testing.T) {
 		require.Greater(t, len(commits.committed()), 2)
 	})
 }
+
+func TestCheckpointActionThatHangsHoldsNoMoveAndNoLaterCheckpoint(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		cluster, counts, commits := shardstest.New(t), newCounters(), &committer{}
+		var hangs atomic.Bool
+		hangs.Store(true)
+		released := make(chan struct{})
+		defer close(released)
+		a, b := startPair(cluster, commits.config(func(context.Context, *shards.Shard) error {
+			if hangs.Load() {
+				<-released
+			}
+			return nil
+		}), counts.handle)
+		counts.requireWorking(t)
+		began := time.Now()
+		for _, to := range []*shardstest.Worker{a, b} {
+			for shard := range 4 {
+				cluster.Move(strconv.Itoa(shard), to)
+			}
+		}
+		require.Less(t, time.Since(began), 15*time.Second)
+
+		time.Sleep(time.Minute)
+		group, err := cluster.Client().Group(t.Context(), "g", nil)
+		require.NoError(t, err)
+		require.Len(t, group.GetConcerns(), 1)
+		require.Equal(t, "CHECKPOINT_OVERDUE", group.GetConcerns()[0].GetReason())
+		hangs.Store(false)
+		canceled, err := cluster.Client().CancelBarrier(t.Context(), "g", group.GetBarrier().GetName(), true)
+		require.NoError(t, err)
+		require.Equal(t, "on_request", canceled.GetCancelCode())
+		counts.requireWorking(t)
+		require.Greater(t, len(commits.committed()), 2)
+	})
+}
+
+// Either kind alone would keep a barrier open all the time.
+func TestCheckpointsAndRequestsTakeTurns(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		cluster, counts, commits := shardstest.New(t), newCounters(), &committer{}
+		config := commits.config(actionOf(1200 * time.Millisecond))
+		config.OnBarrier = counts.config(actionOf(1200 * time.Millisecond)).OnBarrier
+		startPair(cluster, config, counts.handle)
+		time.Sleep(5 * time.Second)
+		before := len(commits.committed())
+		for i := range 10 {
+			_, err := requestBarrier(t, cluster, strconv.Itoa(i))()
+			require.NoError(t, err)
+		}
+		counts.requireConsistent(t, 10)
+		require.GreaterOrEqual(t, len(commits.committed())-before, 9)
+	})
+}
+
+func TestCheckpointValuesCoverEachKeyOnceDuringResizes(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		cluster, commits := shardstest.New(t), &committer{}
+		config := commits.config(actionOf(300 * time.Millisecond))
+		config.Resizable = true
+		startPair(cluster, config, func(ctx context.Context, s *shards.Shard) error {
+			for actionOf(time.Duration(1+s.Keys().Number%4)*300*time.Millisecond)(ctx, s) == nil {
+				select {
+				case name := <-s.Barriers():
+					if err := s.Arrive(ctx, name, func(context.Context) (string, error) { return strings.Repeat("v", 4096), nil }); err != nil {
+						return err
+					}
+				default:
+				}
+			}
+			return nil
+		})
+		for _, count := range []int{16, 2, 8, 4} {
+			cluster.Resize("g", count)
+			time.Sleep(5300 * time.Millisecond)
+		}
+		sizes := map[int]bool{}
+		for _, b := range commits.committed() {
+			sizes[len(b.Arrivals)] = true
+			for key := range 16 {
+				owners := slices.DeleteFunc(slices.Clone(b.Arrivals), func(a shards.Arrival) bool { return a.Shard != strconv.Itoa(key%a.Count) })
+				require.Len(t, owners, 1, "key %d at %s", key, b.Name)
+				require.Len(t, owners[0].Value, 4096)
+			}
+		}
+		require.GreaterOrEqual(t, len(sizes), 4)
+	})
+}
+
+func TestCheckpointsWaitForAWorkerWithTheirAction(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		cluster, counts, commits := shardstest.New(t), newCounters(), &committer{}
+		config := commits.config(actionOf(0))
+		first := cluster.Start(config, counts.handle)
+		cluster.Start(shards.Config{Group: "g", Count: 4}, counts.handle)
+		time.Sleep(5 * time.Second)
+		first.Stop()
+		counts.requireWorking(t)
+		_, err := cluster.Client().RequestCheckpoint(t.Context(), "g", "mine")
+		require.ErrorContains(t, err, "none of its live workers has it")
+
+		cluster.Start(config, counts.handle)
+		time.Sleep(5 * time.Second)
+		mine, err := cluster.Client().RequestCheckpoint(t.Context(), "g", "mine")
+		require.NoError(t, err)
+		require.True(t, mine.GetCheckpoint())
+		require.True(t, slices.ContainsFunc(commits.committed(), func(b shards.Barrier) bool { return b.Name == "mine" }))
+	})
+}

@@ -24,6 +24,9 @@ const (
 	waitForLevel = 15 * time.Second
 )
 
+var errNoCheckpoints = advice.Errorf("%s: the worker uses checkpoints, and the servers have none", reasonFeatureLevel).
+	Next("upgrade the servers, and run: weir cluster upgrade")
+
 // groupDialer adds the rules of a group to a node's connection. The runtime retries nearly every error, which suits an agent. An
 // application should learn that it can never get work, so groupDialer ends the worker after a permanent error. A worker that
 // has joined once waits for a rejected certificate to be renewed, because it reloads its files.
@@ -81,6 +84,11 @@ func (d *groupDialer) join(ctx context.Context, r session.Registration) (session
 	registered, err := d.Dialer.Register(ctx, r)
 	if err != nil {
 		return session.Registered{}, err
+	}
+	if d.config.usesCheckpoints() && !registered.Checkpoints { // a server of release 0.7.0 ignores the request
+		_ = d.Goodbye(ctx, fsm.Goodbye{Node: r.Node, Incarnation: registered.Incarnation}) // or else it expires
+		d.fail(errNoCheckpoints)
+		return session.Registered{}, errNoCheckpoints
 	}
 	generation := registered.Incarnation.Generation()
 	switch {

@@ -3,8 +3,12 @@ package client
 import (
 	"context"
 	"errors"
+	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
 )
@@ -36,10 +40,28 @@ func (c *Client) requestAndFollow(ctx context.Context, req *weirv1.RequestBarrie
 	return c.FollowBarrier(ctx, opened, nil)
 }
 
-// OpenBarrier requests a barrier, and does not wait for it. The header is optional.
+// OpenBarrier requests a barrier, and does not wait for it. The header is optional. Without one, it waits for about a minute at most if
+// one of the interval's checkpoints is open.
 func (c *Client) OpenBarrier(ctx context.Context, req *weirv1.RequestBarrierRequest) (*weirv1.GroupBarrier, error) {
-	resp, err := weirv1.NewGroupsClient(c).RequestBarrier(ctx, req)
-	return resp.GetBarrier(), err
+	for until := clock.Wall().Add(turnPatience); ; {
+		attempt := proto.CloneOf(req)                                       // each needs a request id of its own
+		resp, err := weirv1.NewGroupsClient(c).RequestBarrier(ctx, attempt) // the server holds it back while such a checkpoint is open
+		if req.GetHeader() != nil || clock.Wall().After(until) || !c.mayGetTurn(ctx, req.GetGroup(), err) {
+			return resp.GetBarrier(), err
+		}
+	}
+}
+
+const turnPatience = time.Minute
+
+// mayGetTurn reports whether a request was rejected for a barrier that has ended since, or is one of the interval's checkpoints.
+func (c *Client) mayGetTurn(ctx context.Context, group string, rejection error) bool {
+	if Reason(rejection) != fsm.BarrierOpen.String() {
+		return false
+	}
+	g, err := c.Group(ctx, group, nil)
+	_, ofInterval := fsm.IntervalToken(g.GetBarrier().GetName())
+	return err == nil && (g.GetBarrier() == nil || ofInterval)
 }
 
 // WaitBarrier waits for the end of a barrier, which need not have been opened yet. Without an error, the barrier has completed, and

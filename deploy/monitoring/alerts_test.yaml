@@ -38,6 +38,7 @@ tests:
       - {series: 'weir_group_shard_problem{job="weir", group="k", shard="acme", reason="SHARD_RESTARTING"}', values: _x37 1x2 stale}
       - {series: 'weir_group_shard_problem{job="weir", group="k", shard="globex", reason="SHARD_STALLED"}', values: _x30 1x9 stale}
       - {series: 'weir_group_lag_seconds{job="weir", group="j"}', values: 60x10 61x28 0x80}
+      - {series: 'weir_group_checkpoint_overdue_seconds{job="weir", group="j"}', values: 0x10 5x28 0x80}
       - {series: 'weir_group_lag_limit_seconds{job="weir", group="j"}', values: 60x120}
       - {series: 'weir_group_concern{job="weir", group="i", reason="GROUP_PAUSED"}', values: 0x120}
       - {series: 'weir_changefeed_skipped_tables{job="weir", changefeed="c"}', values: 0x9 2x29 0x80}
@@ -96,6 +97,7 @@ tests:
           - {value: 1, labels: '{alertname="WeirShardFailing", group="k", shard="acme"}'}
           - {value: 1, labels: '{alertname="WeirShardFailing", group="k", shard="globex"}'}
           - {value: 1, labels: '{alertname="WeirGroupLagging", group="j"}'}
+          - {value: 1, labels: '{alertname="WeirCheckpointOverdue", group="j"}'}
           - {value: 1, labels: '{alertname="WeirGroupDegraded", group="h"}'}
           - {value: 1, labels: '{alertname="WeirSourceNeedsAction", changefeed="e", reason="SLOT_LOST"}'}
           - {value: 1, labels: '{alertname="WeirSourceRetainsWAL", changefeed="f", reason="WAL_RETAINED"}'}

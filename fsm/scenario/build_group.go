@@ -29,6 +29,7 @@ func buildUpdateGroup(a *args) fsm.Command {
 	return &fsm.UpdateGroup{
 		Name: a.word("a group"), Placement: a.placementRules(), MaxPerWorker: uint32(a.number("max-per-worker", 0, 32)),
 		Protected: a.boolean("protected", false), Tolerance: a.tolerance(), ClearAction: a.boolean("clear-action", false),
+		Interval: a.checkpointInterval(),
 	}
 }
 

@@ -1,13 +1,28 @@
 package scenario
 
 import (
+	"math"
 	"strconv"
 
 	"github.com/weir-project/weir/fsm"
 )
 
 func buildRequestBarrier(a *args) fsm.Command {
-	return &fsm.RequestBarrier{Group: a.word("a group"), Name: a.word("a barrier's name"), TimeoutMS: a.number("timeout", 0, 64)}
+	return &fsm.RequestBarrier{
+		Group: a.word("a group"), Name: a.word("a barrier's name"), TimeoutMS: a.number("timeout", 0, 64), Checkpoint: a.boolean("checkpoint", false),
+	}
+}
+
+func buildCheckpointDue(a *args) fsm.Command {
+	return &fsm.RequestBarrier{Group: a.word("a group"), Due: true}
+}
+
+// checkpointInterval consumes checkpoint-every.
+func (a *args) checkpointInterval() fsm.CheckpointInterval {
+	if ms := a.number("checkpoint-every", math.MaxUint64, 64); ms != math.MaxUint64 {
+		return fsm.CheckpointInterval{Set: true, EveryMS: ms}
+	}
+	return fsm.CheckpointInterval{}
 }
 
 func buildCancelBarrier(a *args) fsm.Command {
@@ -46,12 +61,12 @@ func (a *args) pairs() (all []fsm.Pair) {
 	return all
 }
 
-// barrierSupport consumes barriers=arrive or barriers=act.
-func (a *args) barrierSupport() fsm.BarrierSupport {
-	word := a.text("barriers", "")
+// barrierSupport consumes an option that is arrive or act.
+func (a *args) barrierSupport(option string) fsm.BarrierSupport {
+	word := a.text(option, "")
 	support, known := map[string]fsm.BarrierSupport{"": 0, "arrive": fsm.BarriersArrive, "act": fsm.BarriersAct}[word]
 	if !known {
-		a.fail("barriers=%s: want arrive or act", word)
+		a.fail("%s=%s: want arrive or act", option, word)
 	}
 	return support
 }

@@ -31,7 +31,10 @@ func buildRegister(a *args) fsm.Command {
 		Resizable:  a.boolean("resizable", false),
 		WarmUpMS:   uint32(a.number("warm-up", 0, 32)),
 		FailsafeMS: uint32(a.number("failsafe", 0, 32)),
-		Barriers:   a.barrierSupport(),
+		Barriers:   a.barrierSupport("barriers"),
+
+		Checkpoints:       a.barrierSupport("checkpoints"),
+		CheckpointEveryMS: a.number("checkpoint-every", 0, 64),
 	}
 }
 

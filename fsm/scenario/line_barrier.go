@@ -40,6 +40,7 @@ func subjectLine(b fsm.Barrier) string {
 	}
 	line := fields{"name=" + quote(b.Name)}
 	line.addIf(!b.Requested(), "found-by=%s", formatDispatcher(b.OpenedBy))
+	line.addIf(b.Checkpoint, "checkpoint")
 	return line.String()
 }
 

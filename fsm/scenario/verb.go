@@ -42,7 +42,7 @@ func commandVerbs() []verb {
 		// Nodes.
 		{name: "register", usage: "NODE [address=] [lease=] [class=] [protocol=] [boot=] [device=] [inode=] " +
 			"[gone=INCARNATION] [waited=MILLISECONDS] [labels=KEY=VALUE,...] [weight=] [group=] [warm-up=MILLISECONDS] [resizable=] " +
-			"[failsafe=MILLISECONDS] [barriers=arrive|act]", build: buildRegister},
+			"[failsafe=MILLISECONDS] [barriers=arrive|act] [checkpoints=arrive|act] [checkpoint-every=MILLISECONDS]", build: buildRegister},
 		{name: "configure-node", usage: "NODE [labels=KEY=VALUE,...] [remove=KEY,...] [weight=]", build: buildConfigureNode},
 		{name: "remove-node", usage: "NODE", build: buildRemoveNode},
 		{name: "goodbye", usage: "NODE [PLACEMENT...]", build: buildGoodbye},
@@ -75,14 +75,15 @@ func commandVerbs() []verb {
 		{name: "change-shards", usage: "GROUP [add=NAME,...] [remove=NAME,...] [park=NAME,...] [seen=INDEX]", build: buildChangeShards},
 		{
 			name: "update-group", build: buildUpdateGroup,
-			usage: "GROUP [require=KEY=VALUE,...] [spread-by=KEY] [max-per-worker=] [protected=] [max-failing=] [clear-action=]",
+			usage: "GROUP [require=KEY=VALUE,...] [spread-by=KEY] [max-per-worker=] [protected=] [max-failing=] [clear-action=] [checkpoint-every=]",
 		},
 		{name: "resize-group", usage: "GROUP [count=] [min=] [max=] [split-rate=] [merge-rate=]", build: buildResizeGroup},
 		{name: "reshard", usage: "DISPATCHER,... count= [targets=NODE,...]", build: buildReshard},
 		{name: "pause-group", usage: "GROUP [seen=INDEX]", build: buildPauseGroup},
 		{name: "resume-group", usage: "GROUP [shards=NAME,...] [failed=true] [seen=INDEX]", build: buildResumeGroup},
 		{name: "remove-group", usage: "GROUP", build: buildRemoveGroup},
-		{name: "request-barrier", usage: "GROUP NAME [timeout=MILLISECONDS]", build: buildRequestBarrier},
+		{name: "request-barrier", usage: "GROUP NAME [timeout=MILLISECONDS] [checkpoint=true]", build: buildRequestBarrier},
+		{name: "checkpoint-due", usage: "GROUP", build: buildCheckpointDue},
 		{name: "cancel-barrier", usage: "GROUP NAME [force=true]", build: buildCancelBarrier},
 		{name: "find-barrier", usage: "NODE NAME PLACEMENT... [uncommitted-at=N group=GROUP]", build: buildFindBarrier},
 		{name: "arrive", usage: "NODE GROUP NUMBER PLACEMENT... [values=TEXT,...]", build: buildArrive},

@@ -55,13 +55,15 @@ type Barriers struct {
 	OpenMS, Missing uint64
 	// SinceCompletedMS is nil unless a retained barrier has completed.
 	SinceCompletedMS *uint64
+	// CheckpointOverdueMS is 0 unless a checkpoint is overdue.
+	CheckpointOverdueMS uint64
 }
 
 func (e *Evaluator) barriers() *Barriers {
-	if e.group.Chain.TS == 0 {
+	if e.group.Chain.TS == 0 && e.group.Checkpoints.Interval.EveryMS == 0 {
 		return nil
 	}
-	sum := &Barriers{Opened: e.group.Chain.TS}
+	sum := &Barriers{Opened: e.group.Chain.TS, CheckpointOverdueMS: e.checkpointOverdueMS()}
 	for b := range e.View.GroupBarriers(&e.group) {
 		if b.Result == fsm.BarrierWritten {
 			sum.SinceCompletedMS = new(e.meta.TimeMS - b.EndedMS)
@@ -173,6 +175,9 @@ func (e *Evaluator) barrierProblems(c *census) []problem {
 	for b := range e.View.GroupBarriers(&e.group) {
 		if b.Status == fsm.BarrierEnded {
 			return e.timedOutBarrier(b)
+		}
+		if b.Checkpoint { // no shard waits; see checkpointProblems
+			continue
 		}
 		if f, found := e.waitingBarrier(c, b); found {
 			return []problem{{f, neverByAge}}

@@ -57,7 +57,7 @@ func (e *Evaluator) findings(c *census) (all []Finding) {
 func (e *Evaluator) problems(c *census) []problem {
 	crashesFirst, crashesLater := e.crashProblem(c)
 	return slices.Concat(e.ownerProblem(c), crashesFirst, e.shardProblems(c), e.serviceProblems(), crashesLater, e.barrierProblems(c),
-		e.obstacleProblems(c), e.minorProblems())
+		e.checkpointProblems(), e.obstacleProblems(c), e.minorProblems())
 }
 
 // ownerProblem reports the shards that wait for a worker.

@@ -94,7 +94,10 @@ func (e *Evaluator) Working(row fsm.Dispatcher) bool { return e.works(row, new(e
 
 // works is Working for a caller that has the shard's report already. Looking it up is much of the cost of a large group's health.
 func (e *Evaluator) works(row fsm.Dispatcher, report *session.Progress) bool {
-	if row.Phase != fsm.Running || !e.heard(row.Incarnation) || report.Stalled() {
+	if row.Phase != fsm.Running || !e.heard(row.Incarnation) {
+		return false
+	}
+	if report.Stalled() && !e.failsBeside(report.StallReason) {
 		return false
 	}
 	return row.Failures < 2 || e.meta.TimeMS-row.PhaseMS >= fsm.QuickFailureMS || e.View.QuickFailures(row) < 2

@@ -6,6 +6,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/shards/internal/worker"
 )
 
 const (
@@ -40,7 +41,7 @@ func (s *supervisor) report() {
 	switch {
 	case s.retried != nil && waited >= failingAfter:
 		detail = "its transaction is being retried after this error: " + s.retried.Error()
-	case waited < stallAfter, running && (bounded || waited < slowFunction):
+	case waited < stallAfter, running && (bounded || waited < slowFunction), worker.InCheckpointAction(s.caller):
 		s.shard.ClearStall(s)
 		return
 	case running:

@@ -202,6 +202,14 @@ groups:
           summary: "The work of group {{ $labels.group }} has waited for {{ $value | humanizeDuration }}."
           runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weirgrouplagging
 
+      - alert: WeirCheckpointOverdue
+        expr: max by (job, group) (weir_group_checkpoint_overdue_seconds) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "A checkpoint of group {{ $labels.group }} has been overdue for {{ $value | humanizeDuration }}."
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/operate/alerts.md#weircheckpointoverdue
+
       - alert: WeirGroupDegraded
         expr: max by (job, group) (weir_group_concern{reason!="GROUP_PAUSED"}) == 0
         for: 15m

@@ -68,6 +68,7 @@ var catalog = []section{
 			"Request a barrier with a new name, or use an operator's certificate.",
 		},
 		{"BARRIER_WAITING", "A group's barrier has been open for a while, and its shards wait.", "See for what with `weir group get`."},
+		{"CHECKPOINT_OVERDUE", "A group's checkpoints do not complete, while its shards keep working.", "Fix the shard or the action that the message names."},
 		{"BARRIER_TIMED_OUT", "A group's last barrier was canceled by its deadline.", "Check that every handler arrives, or allow more time."},
 		{"BARRIER_ACTION_FAILED", "The barrier's action keeps failing, and all shards wait.", "Fix the cause, or cancel it with `--force`."},
 		{"BARRIER_ACTION_UNRECORDED", "A barrier's action began a transaction that could be repeated.", "Write with `shardsql.Once`."},

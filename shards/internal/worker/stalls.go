@@ -19,6 +19,8 @@ type stalls struct {
 type stall struct {
 	reason, detail string
 	since          time.Duration
+	// rank is 1 for the action of a checkpoint. That holds no handler, and must not hide a stall that does.
+	rank int
 }
 
 // SetStall reports to the leader that the shard has been unable to work since the given elapsed time of the node. The report lasts until
@@ -26,6 +28,9 @@ type stall struct {
 func (s *Shard) SetStall(source any, reason, detail string, since time.Duration) {
 	detail = strings.ToValidUTF8(detail[:min(len(detail), maxStallDetail)], "")
 	next := stall{reason: reason, detail: detail, since: since}
+	if m, ok := source.(*meeting); ok && m.Checkpoint {
+		next.rank = 1
+	}
 	switch previous := s.stalls.swap(source, next); {
 	case previous.reason != next.reason:
 		s.placement.MarkUrgent()
@@ -71,7 +76,7 @@ func (s *stalls) oldest() (oldest stall, found bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, next := range s.bySource {
-		if !found || cmp.Or(cmp.Compare(next.since, oldest.since), cmp.Compare(next.reason, oldest.reason)) < 0 {
+		if !found || cmp.Or(cmp.Compare(next.rank, oldest.rank), cmp.Compare(next.since, oldest.since), cmp.Compare(next.reason, oldest.reason)) < 0 {
 			oldest, found = next, true
 		}
 	}

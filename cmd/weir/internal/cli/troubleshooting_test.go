@@ -276,6 +276,12 @@ var concernIncidents = map[string]func(*stage){
 		s.work("w1", withoutShard2)
 		s.must("group barrier orders checkpoint-17 --no-wait --deadline 5s")
 	},
+	"CHECKPOINT_OVERDUE": func(s *stage) {
+		s.work("w1", arriving(""), func(c *shards.Config) {
+			c.OnCheckpoint = func(context.Context, *shards.Shard, shards.Barrier) error { return errRefused }
+		})
+		s.must("group barrier orders checkpoint-17 --checkpoint --no-wait")
+	},
 	"BARRIER_BLOCKED": func(s *stage) {
 		s.work("w1", arriving(""), withAction(func(context.Context) error { return nil }))
 		s.must("group park orders 2")

@@ -87,6 +87,11 @@ func (c *groupBarrier) request(x *call.Call, header *weirv1.RequestHeader) error
 	err := x.Mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
 		r, err := weirv1.NewGroupsClient(conn).RequestBarrier(ctx, req)
 		b = r.GetBarrier()
+		if client.Reason(err) == fsm.BarrierOpen.String() && c.RequestID == "" && !c.DryRun { // the interval's checkpoint may be about to end
+			b, err = x.API.OpenBarrier(x.Context, &weirv1.RequestBarrierRequest{
+				Group: c.Group, Name: c.Name, TimeoutMs: req.GetTimeoutMs(), Checkpoint: c.Checkpoint,
+			})
+		}
 		return err
 	})
 	if err != nil || c.DryRun {
