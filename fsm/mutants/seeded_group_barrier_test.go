@@ -35,6 +35,18 @@ func groupBarrierBugs() []seededBug {
 			workload: working, fault: "splits and expiries", show: byModel(splits, "each holder of an action has a higher token"),
 		},
 		{
+			id: "checkpoint-counts-a-former-owner", breaks: "a former owner's arrival at a checkpoint still counts after the shard has moved",
+			file: "fsm/index.go", old: "return !d.HasArrived(key)", new: "return key.Before() != d.Position",
+			workload: working, fault: "moves and an expiry",
+			show: byModel("TestCheckpointsRaceWithMoves", "every arrival is by the current owner"),
+		},
+		{
+			id: "checkpoint-reuses-its-token", breaks: "the shard that takes a checkpoint's action over gets the token of the lost holder",
+			file: "fsm/group_action.go", old: "b.Token = s.nextEpoch()", new: "if b.Token == 0 || b.StopsShards() { b.Token = s.nextEpoch() }",
+			workload: working, fault: "splits and expiries",
+			show: byModel("TestCheckpointsRaceWithSplits", "each holder of an action has a higher token"),
+		},
+		{
 			id: "watermark-passes-a-new-shard", breaks: "the watermark rises to a number that was reached after a shard was added",
 			file: "fsm/watermark.go", old: "min(to.TS, feed.Reached)", new: "to.TS",
 			workload: working, fault: "shards that are added and removed",

@@ -298,6 +298,9 @@ func (w *World) buildRegister(node int) scriptedCommand {
 	if m.Barriers = w.Support; w.Support != 0 {
 		line += " barriers=" + [...]string{fsm.BarriersArrive: "arrive", fsm.BarriersAct: "act"}[w.Support]
 	}
+	if w.Checkpoints {
+		m.Checkpoints, line = fsm.BarriersAct, line+" checkpoints=act"
+	}
 	if w.Failsafe {
 		m.FailsafeMS = fsm.MaxFailsafeMS
 		line += fmt.Sprintf(" failsafe=%d", m.FailsafeMS)

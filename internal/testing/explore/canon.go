@@ -76,6 +76,7 @@ func (c *canon) feed(sh *shape, f *fsm.Changefeed) {
 	c.num(int(f.Resizing.Count))
 	c.num(int(f.Resizing.Left))
 	c.bool(f.HasAction)
+	c.bool(f.Checkpoints.HasAction)
 	c.num(int(f.Reached))
 }
 

@@ -32,7 +32,7 @@ func TestEveryFieldOfEveryRowIsDecidedOn(t *testing.T) {
 			"Address": constant, "LeaseMS": constant, "WarmUpMS": constant, "ClockClass": constant, "Protocol": constant, "BootID": constant,
 			"LockDevice": constant, "LockInode": constant, "FenceWhy": shown, "EndedAt": when, "Draining": taken, "DrainSince": when,
 			"DrainBy": shown, "DrainFrom": shown, "DrainedAt": taken, "Group": constant, "Resizable": constant, "Receipts": constant,
-			"FailsafeMS": constant, "Barriers": constant,
+			"FailsafeMS": constant, "Barriers": constant, "Checkpoints": constant, "CheckpointEveryMS": constant,
 			"NodeSettings": constant, // no world configures a node
 		}},
 		{fsm.Changefeed{}, map[string]string{
@@ -53,6 +53,7 @@ func TestEveryFieldOfEveryRowIsDecidedOn(t *testing.T) {
 			"WorkerCrashes":  backoff,
 			"Resizing":       taken,
 			"HasAction":      taken,
+			"Checkpoints":    taken, // no world has an interval
 			"Reached":        taken,
 			"ResumedMS":      when,
 		}},
@@ -83,6 +84,7 @@ func TestEveryFieldOfEveryRowIsDecidedOn(t *testing.T) {
 			"GrantedAt": when, "WrittenAt": when, "EndedAt": when, "OpenedMS": when, "OpenedBy": taken, "DeadlineMS": when,
 			"StuckAt": taken, "Notes": shown, "Seq": number, "Name": follows, "By": shown, "BegunAt": when, "GrantedMS": when, "EndedMS": when,
 			"Arrived": follows, "Canceling": taken, "Repeated": follows, "Token": number, "Watermark": shown, "Cancellation": shown,
+			"Checkpoint": constant,
 		}},
 	} {
 		typ := reflect.TypeOf(c.row)

@@ -31,6 +31,10 @@ func TestGroupBarriersRaceWithMoves(t *testing.T) { requireNoViolation(t, groupB
 
 func TestGroupBarriersRaceWithSplits(t *testing.T) { requireNoViolation(t, groupBarrierSplitWorld()) }
 
+func TestCheckpointsRaceWithMoves(t *testing.T) { requireNoViolation(t, checkpointMoveWorld()) }
+
+func TestCheckpointsRaceWithSplits(t *testing.T) { requireNoViolation(t, checkpointSplitWorld()) }
+
 func TestGroupWatermarkPassesNoShard(t *testing.T) { requireNoViolation(t, groupWatermarkSplitWorld()) }
 
 func TestGroupWatermarkPassesNoNewShard(t *testing.T) {

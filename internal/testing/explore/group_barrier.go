@@ -128,7 +128,8 @@ func (w *World) buildForGroupBarrier(sh *shape, a action) (c scriptedCommand, ok
 	switch {
 	case w.GroupBarriers == 0:
 	case a.kind == doRequestBarrier:
-		c = scriptedCommand{command: &fsm.RequestBarrier{Group: feedName, Name: next}, line: "request-barrier " + feedName + " " + next}
+		m := &fsm.RequestBarrier{Group: feedName, Name: next, Checkpoint: w.Checkpoints}
+		c = scriptedCommand{command: m, line: fmt.Sprintf("request-barrier %s %s checkpoint=%t", feedName, next, m.Checkpoint)}
 	case a.kind == doCancelBarrier:
 		m := &fsm.CancelBarrier{Group: feedName, Name: barrierName(sh.newestBarrier()), Force: a.a == 1}
 		c = scriptedCommand{command: m, line: fmt.Sprintf("cancel-barrier %s %s force=%t", feedName, m.Name, m.Force)}

@@ -1,6 +1,7 @@
 package explore
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -64,13 +65,15 @@ type shardRecord struct {
 	// arrivedAt and value are its latest arrival, which may enter the log at any later time.
 	arrivedAt uint8
 	value     counters
+	// actsAt is the number of the checkpoint whose action the shard has begun.
+	actsAt uint8
 }
 
 func (s *state) encodeWork(w *World, c []byte) []byte {
 	for i := range w.Nodes {
 		for j := range s.nodes[i].count {
 			r := &s.nodes[i].records[j].shard
-			c = append(c, r.waitsAt|r.arrivedAt<<4, byte(r.value))
+			c = append(c, r.waitsAt|r.actsAt<<2|r.arrivedAt<<4, byte(r.value))
 		}
 	}
 	return c
@@ -81,8 +84,8 @@ func (r *record) shardReportActions(buf []action) []action {
 	if r.shard.arrivedAt != 0 {
 		buf = append(buf, action{kind: doArrive, a: uint8(r.row), b: r.shard.arrivedAt, c: uint8(r.shard.value)})
 	}
-	if r.shard.arrivedAt != 0 && r.barrier == wrote {
-		buf = append(buf, action{kind: doActed, a: uint8(r.row), b: r.shard.arrivedAt})
+	if number := cmp.Or(r.shard.actsAt, r.shard.arrivedAt); number != 0 && r.barrier == wrote {
+		buf = append(buf, action{kind: doActed, a: uint8(r.row), b: number})
 	}
 	return buf
 }
@@ -91,6 +94,10 @@ func (r *record) shardReportActions(buf []action) []action {
 func (t *stepper) shardActions(s *state, r *record, i, j uint8, buf []action) []action {
 	step := func(k kind, c uint8) { buf = append(buf, action{kind: k, a: i, b: j, c: c}) }
 	step(nodeStops, 0)
+	if t.world.Checkpoints {
+		t.checkpointSteps(s, r, i, step)
+		return buf
+	}
 	order, newest := s.at.shape.nodes[i].barrierAction, s.at.shape.newestBarrier()
 	switch at := r.shard.waitsAt; {
 	case at == 0:
@@ -121,8 +128,14 @@ func (s *state) shardStep(r *record, a action) {
 	case nodeArrives:
 		number := s.at.shape.newestBarrier()
 		r.shard = shardRecord{waitsAt: number, arrivedAt: number, value: s.counters(r.cells)}
+		if s.at.shape.groupBarrier(number).Checkpoint {
+			r.shard.waitsAt = 0
+		}
 	case nodeBegins:
 		r.barrier = writes
+		if r.shard.waitsAt == 0 {
+			r.shard.actsAt = r.write
+		}
 	case nodeWrites:
 		r.barrier = wrote
 		s.commitAction(r)
@@ -131,7 +144,7 @@ func (s *state) shardStep(r *record, a action) {
 	}
 }
 
-func (s *state) commitAction(r *record) { s.written |= 1 << r.shard.waitsAt }
+func (s *state) commitAction(r *record) { s.written |= 1 << cmp.Or(r.shard.actsAt, r.shard.waitsAt) }
 
 func (r *record) leaveBarrier() { r.shard.waitsAt, r.barrier, r.write = 0, waits, 0 }
 
@@ -190,6 +203,9 @@ func (s *state) checkWork(w *World) error {
 		}
 	}
 	b := sh.groupBarrier(sh.newestBarrier())
+	if w.Checkpoints {
+		return s.checkCheckpoint(w, &b)
+	}
 	if err := s.checkActions(&b); err != nil {
 		return err
 	}
@@ -207,8 +223,8 @@ func (s *state) checkActions(b *groupBarrierShape) error {
 				continue
 			}
 			id := s.at.shape.rows[r.row].ID
-			if b.Status != fsm.BarrierInWriting || b.Writer != id || b.number() != r.shard.waitsAt {
-				return violation("an action runs only under the one permission", "dispatcher %d runs that of barrier %d", id, r.shard.waitsAt)
+			if b.Status != fsm.BarrierInWriting || b.Writer != id || b.number() != cmp.Or(r.shard.actsAt, r.shard.waitsAt) {
+				return violation("an action runs only under the one permission", "dispatcher %d runs that of barrier %d", id, b.number())
 			}
 		}
 	}
@@ -218,6 +234,9 @@ func (s *state) checkActions(b *groupBarrierShape) error {
 func (s *state) checkCompletion(w *World, b *groupBarrierShape) error {
 	if w.Support == fsm.BarriersAct && s.written&(1<<b.number()) == 0 {
 		return violation("a barrier completes only after its action", "barrier %s", b.Name)
+	}
+	if w.Checkpoints {
+		return s.checkCheckpoint(w, b)
 	}
 	return s.checkStores(w, b)
 }

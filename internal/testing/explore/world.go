@@ -28,6 +28,8 @@ type World struct {
 	// GroupBarriers is the number of barriers that the group can have, and Support what its workers do at them.
 	GroupBarriers int
 	Support       fsm.BarrierSupport
+	// Checkpoints makes those barriers checkpoints; see group_checkpoint.go.
+	Checkpoints bool
 	// Cells are the smallest pieces of key space: no two dispatchers may write one at once.
 	Cells []cell
 	// First holds the changefeed's initial tables, and Tables those that may be added or re-added.

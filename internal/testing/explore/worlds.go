@@ -11,6 +11,7 @@ func Worlds() []*World {
 		moveWorld(), splitWorld(), restoreWorld(), lateTableWorld(), syncSkipWorld(),
 		groupBarrierCancelWorld(), groupBarrierSeriesWorld(), groupBarrierSplitWorld(), groupBarrierMoveWorld(),
 		groupWatermarkSplitWorld(), groupWatermarkMoveWorld(), groupWatermarkSignUpWorld(),
+		checkpointCancelWorld(), checkpointSplitWorld(), checkpointMoveWorld(),
 	}
 }
 
