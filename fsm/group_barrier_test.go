@@ -83,7 +83,7 @@ func (l *level5Log) reportShards(groupName, name string) {
 		commands = append(commands, &fsm.ReportBarrier{Node: owner.Name, Incarnation: owner.Incarnation, Reports: []fsm.BarrierReport{{
 			Key: group.BarrierKey(usually(r, group.Chain.TS, group.Chain.TS-1, group.Chain.TS+1)), What: what, Name: name, Permission: b.Permission,
 			Pairs:  []fsm.Pair{{Dispatcher: row.ID, Epoch: usually(r, row.Epoch, row.Epoch-1)}},
-			Values: usually(r, []string{name}, nil, []string{strings.Repeat("v", fsm.MaxArrivalValue+1)}),
+			Values: usually(r, []string{name}, nil, []string{strings.Repeat("v", fsm.MaxArrivalValueAtLevel8+1)}),
 		}}})
 	}
 	l.do(append(commands, &fsm.Tick{})...)
@@ -204,6 +204,6 @@ func TestABarrierHasALimitOfShards(t *testing.T) {
 	barriers := slices.Collect(l.state.GroupBarriers(&group))
 	require.Len(t, barriers, 1)
 	require.Equal(t, fsm.BarrierVoid, barriers[0].Result)
-	require.Equal(t, "the group has more than 10,000 shards", barriers[0].Notes)
+	require.Equal(t, "the group has more than 10,000 shards", barriers[0].CancelCause())
 	require.Equal(t, fsm.BarrierUnsupported, l.state.BarrierObstacle(&group).Reason)
 }

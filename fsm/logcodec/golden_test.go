@@ -22,7 +22,7 @@ import (
 // fill sets every field of v to a value derived from n. It leaves out the fields that later levels append to released commands.
 func fill(v reflect.Value, n *uint64) {
 	switch v.Interface().(type) {
-	case fsm.Scope, fsm.PlacementRules, fsm.NodeSettings, fsm.SchedulingPolicy, []fsm.TableTrace, fsm.Notes:
+	case fsm.Scope, fsm.PlacementRules, fsm.NodeSettings, fsm.SchedulingPolicy, []fsm.TableTrace, fsm.Notes, fsm.CheckpointInterval:
 		return
 	}
 	*n++
@@ -30,7 +30,7 @@ func fill(v reflect.Value, n *uint64) {
 	case reflect.Struct:
 		for declared, field := range v.Fields() {
 			if v.Type() == reflect.TypeFor[fsm.RegisterNode]() && declared.Name == "Group" || declared.Name == "Recopy" || declared.Name == "Protected" ||
-				declared.Name == "Park" || declared.Name == "Barriers" ||
+				declared.Name == "Park" || declared.Name == "Barriers" || declared.Name == "Checkpoints" || declared.Name == "CheckpointEveryMS" ||
 				v.Type() == reflect.TypeFor[fsm.BarrierReport]() && (declared.Name == "Name" || declared.Name == "Values") ||
 				declared.Name == "WarmUpMS" || declared.Name == "Resizable" || declared.Name == "Receipts" || declared.Name == "FailsafeMS" {
 				continue

@@ -75,7 +75,7 @@ class Barrier:
     It goes back when the cluster is restored or the group is created again, so only the token can fence.
     """
     watermark: int = field(default=0, kw_only=True, compare=False)
-    """The group's watermark when the action first began, or at the opening of a checkpoint, so that the values cover it.
+    """The group's watermark when the action first began, or at the opening of a checkpoint, whose values cover it.
 
     It is 0 outside an action and below feature level 9.
     """
