@@ -5,6 +5,7 @@ package shardsql_test
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"strconv"
@@ -165,4 +166,31 @@ func TestAdvanceInsideATransactionTakesEffectAtItsCommit(t *testing.T) {
 	watermark, err := cluster.Client().WaitWatermark(t.Context(), "g", 1)
 	require.NoError(t, err)
 	require.EqualValues(t, 7, watermark)
+}
+
+func TestReadingAValueIsNoProgress(t *testing.T) {
+	db, cluster := openTallies(t), shardstest.New(t)
+	var stuck atomic.Bool
+	cluster.Start(shards.Config{Group: "g", Count: 1, ProgressDeadline: time.Second}, func(ctx context.Context, s *shards.Shard) (err error) {
+		read := func(ctx context.Context) (string, error) {
+			return "", shardsql.Do(ctx, db, s, func(context.Context, *sql.Tx) error { return nil }, shardsql.ReadOnly())
+		}
+		for err == nil {
+			select {
+			case name := <-s.Barriers():
+				err = s.Arrive(ctx, name, read)
+			case <-ctx.Done():
+				err = ctx.Err()
+			}
+		}
+		stuck.CompareAndSwap(false, errors.Is(context.Cause(ctx), shards.ErrNoProgress))
+		return err
+	})
+	cluster.Owner("g", "0")
+	for i := 0; !stuck.Load(); i++ {
+		require.Less(t, i, 60, "the pauses add up to three deadlines")
+		_, err := cluster.Client().RequestBarrier(t.Context(), "g", fmt.Sprint(i))
+		require.NoError(t, err)
+		time.Sleep(50 * time.Millisecond)
+	}
 }
