@@ -55,6 +55,9 @@ type Action struct {
 	// Values has a field "NUMBER/COUNT=ROWS" for each shard.
 	Values string     `json:"values"`
 	Seen   [2][]Tally `json:"seen"`
+	// IsCheckpoint is set if the shards have continued during the action.
+	IsCheckpoint bool   `json:"is_checkpoint,omitempty"`
+	Token        uint64 `json:"token"`
 }
 
 // Ending is what the client of a barrier has learned at last.
@@ -76,8 +79,9 @@ type ProgramRecords struct {
 	Handled      []Handled      `json:"handled"`
 	// Mirrored has the events that nested transactions have committed. It is nil if the program has none.
 	Mirrored map[int64]bool `json:"mirrored"`
-	Actions  []Action       `json:"actions"`
-	Endings  []Ending       `json:"endings"`
+	// Actions are in the order of their commits.
+	Actions []Action `json:"actions"`
+	Endings []Ending `json:"endings"`
 	// Watermarks are in the order of their reading.
 	Watermarks []WatermarkReading `json:"watermarks"`
 	// Complete is set if the run has waited for all events, and did not end at an earlier finding.
@@ -102,8 +106,18 @@ func Once(records *ProgramRecords) []Finding {
 	c.events()
 	c.periods()
 	c.endings()
+	previous := &Action{}
 	for i := range c.Actions {
-		c.action(&c.Actions[i])
+		a := &c.Actions[i]
+		c.require(a.Token > previous.Token, "token", "%s has committed with token %d, after one with %d", a.Barrier, a.Token, previous.Token)
+		values, err := parseValues(a.Values)
+		c.require(err == nil && coverEachKeyOnce(values), "values", "%s does not have one value for each key: %s", a.Barrier, a.Values)
+		if a.IsCheckpoint {
+			c.checkpoint(a, previous, values)
+		} else {
+			c.action(a, values)
+		}
+		previous = a
 	}
 	var highest int64
 	for _, r := range c.Watermarks {
@@ -167,10 +181,18 @@ func (c *onceCheck) endings() {
 	}
 }
 
-func (c *onceCheck) action(a *Action) {
+// checkpoint requires each value to describe the store at some time between the previous action and this one.
+func (c *onceCheck) checkpoint(a, previous *Action, values []ShardValue) {
+	for _, v := range values {
+		own := func(t Tally) bool { return v.has(t.Key) }
+		least, most := rowsOf(previous.Seen[1], own), rowsOf(a.Seen[0], own)
+		c.require(least <= v.Rows && v.Rows <= most, "values", "shard %d arrived at %s with %d rows, and the store had %d before and %d afterwards",
+			v.Number, a.Barrier, v.Rows, least, most)
+	}
+}
+
+func (c *onceCheck) action(a *Action, values []ShardValue) {
 	c.require(slices.Equal(a.Seen[0], a.Seen[1]), "commit during an action", "the action of %s saw %v and then %v", a.Barrier, a.Seen[0], a.Seen[1])
-	values, err := parseValues(a.Values)
-	c.require(err == nil && coverEachKeyOnce(values), "values", "%s does not have one value for each key: %s", a.Barrier, a.Values)
 	for _, v := range values {
 		rows := rowsOf(a.Seen[0], func(t Tally) bool { return v.has(t.Key) })
 		c.require(rows == v.Rows, "values", "shard %d arrived at %s with %d rows, and the store had %d", v.Number, a.Barrier, v.Rows, rows)
