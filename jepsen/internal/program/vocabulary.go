@@ -53,6 +53,7 @@ var vocabulary = []meaning{
 	{name: "bulk", share: 50, does: "the action also reads 16 MB", needs: list("action"), excludes: notMySQL},
 	{name: "retries", share: 60, does: "the client requests a canceled barrier again", needs: list(hasBarriers)},
 	{name: "impatient", share: 35, does: "barriers have a deadline of 3 s", needs: list(hasBarriers)},
+	{name: "checkpoints", share: 35, does: "the group takes a checkpoint each second, with such an action"},
 	{name: "watermark", share: 45, does: "the shards report how far their events are handled", needs: list(readsEvents)},
 	{name: "deadline", share: 60, does: "the progress deadline is 4 s"},
 	{name: "lag", share: 25, does: "the workers report the lag, with a limit of 5 s", needs: list(readsEvents)},
@@ -65,7 +66,7 @@ var vocabulary = []meaning{
 	{name: "drain", share: 4, least: 3, most: 12, does: "an operator drains a worker"},
 	{name: "moves", share: 3, least: 4, most: 14, does: "an operator moves a shard each second"},
 	{name: "resize", share: 4, least: 4, most: 16, does: "the count changes every 4 s", excludes: list("named", "every")},
-	{name: "cancels", share: 3, least: 6, most: 16, does: "an operator cancels open barriers", needs: list(hasBarriers)},
+	{name: "cancels", share: 3, least: 6, most: 16, does: "an operator cancels open barriers", needs: list(hasBarriers + "|checkpoints")},
 	{name: "burst", share: 2, least: 8, most: 12, does: "barriers are requested without a pause", needs: list("requests")},
 	{
 		name: "deploy-action", share: 4, least: 6, most: 16, does: "a deploy adds the action, at first to one worker",

@@ -15,6 +15,8 @@ import (
 const (
 	requestClient = "a requested barrier"
 	streamClient  = "a barrier in the stream"
+	// The leader opens checkpoints, so the harness only waits for their commits.
+	checkpointClient = "a checkpoint"
 )
 
 // ending has the span from a barrier's first request until its client has seen its end.

@@ -139,6 +139,7 @@ func (r *run) judge(ctx context.Context) (*Result, error) {
 	}
 	result := &Result{Findings: slices.Concat(checker.Once(records), findings, unsettled), Rows: len(records.Handled)}
 	result.Barriers = len(slices.DeleteFunc(slices.Clone(records.Endings), func(e checker.Ending) bool { return !e.Completed }))
+	result.Barriers += int(r.checkpoints)
 	if err := r.checkCoverage(result); err != nil {
 		return nil, err
 	}
@@ -147,7 +148,7 @@ func (r *run) judge(ctx context.Context) (*Result, error) {
 
 // checkCoverage keeps a run that has checked nothing from passing.
 func (r *run) checkCoverage(result *Result) error {
-	lacksBarriers := r.program.Has("requests", "stream") && result.Barriers == 0
+	lacksBarriers := r.program.Has("requests", "stream", "checkpoints") && result.Barriers == 0
 	if len(result.Findings) == 0 && (result.Rows == 0 || lacksBarriers) {
 		return fmt.Errorf("the run has checked too little: %d rows and %d barriers", result.Rows, result.Barriers)
 	}

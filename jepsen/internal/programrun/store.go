@@ -27,8 +27,8 @@ INSERT INTO event_counter VALUES (1, 0);
 CREATE TABLE outbox (n BIGINT PRIMARY KEY, k INT NOT NULL);
 CREATE TABLE offsets (k INT PRIMARY KEY, n BIGINT NOT NULL);
 CREATE TABLE handled (source VARCHAR(8), k INT, n BIGINT, start BIGINT);
-CREATE TABLE actions (barrier VARCHAR(32), arrivals TEXT);
-CREATE TABLE seen (barrier VARCHAR(32), look INT, source VARCHAR(8), k INT, n BIGINT);
+CREATE TABLE actions (n SERIAL, barrier VARCHAR(128), arrivals TEXT, is_checkpoint BOOLEAN, token BIGINT);
+CREATE TABLE seen (barrier VARCHAR(128), look INT, source VARCHAR(8), k INT, n BIGINT);
 CREATE INDEX events_by_number ON events (n)`
 
 const postgresSchema = `
@@ -175,10 +175,14 @@ type work struct {
 	key    int
 }
 
+// checkpoints stands for the group's checkpoints among the works.
+var checkpoints = work{source: "checkpoints"}
+
 // progress returns the newest number that each work has committed.
 func (s *store) progress(ctx context.Context) (map[work]int64, error) {
+	const query = "SELECT source, k, max(n) FROM handled GROUP BY source, k UNION ALL SELECT 'checkpoints', 0, count(*) FROM actions WHERE is_checkpoint"
 	newest, w, number := map[work]int64{}, work{}, int64(0)
-	return newest, each(ctx, s.db, "SELECT source, k, max(n) FROM handled GROUP BY source, k", func() { newest[w] = number }, &w.source, &w.key, &number)
+	return newest, each(ctx, s.db, query, func() { newest[w] = number }, &w.source, &w.key, &number)
 }
 
 // read adds what the workers have committed to the records.
@@ -197,10 +201,10 @@ func (s *store) read(ctx context.Context, records *checker.ProgramRecords) error
 		each(ctx, s.db, "SELECT barrier, look, source, k, n FROM seen ORDER BY source, k", func() {
 			tallies[look][a.Barrier] = append(tallies[look][a.Barrier], t)
 		}, &a.Barrier, &look, &t.Source, &t.Key, &t.Rows),
-		each(ctx, s.db, "SELECT barrier, arrivals FROM actions", func() {
+		each(ctx, s.db, "SELECT barrier, arrivals, is_checkpoint, token FROM actions ORDER BY n", func() {
 			a.Seen = [2][]checker.Tally{tallies[0][a.Barrier], tallies[1][a.Barrier]}
 			records.Actions = append(records.Actions, a)
-		}, &a.Barrier, &a.Values),
+		}, &a.Barrier, &a.Values, &a.IsCheckpoint, &a.Token),
 	)
 	if err != nil || !s.program.Has("nested") {
 		return err

@@ -55,6 +55,9 @@ func (r *run) sample(ctx context.Context) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	lags := r.addWaitsOfTenants(&s, newest)
+	if count := newest[checkpoints]; r.program.Has("checkpoints") && (count != r.checkpoints || len(r.samples) == 0) {
+		r.checkpoints, r.barrierDue[checkpointClient] = count, s.At+time.Second
+	}
 	for _, client := range slices.Sorted(maps.Keys(r.barrierDue)) {
 		s.Waits = append(s.Waits, checker.Wait{Kind: checker.WaitOfBarrier, Of: client, Due: r.barrierDue[client], Hidden: r.canceling})
 	}

@@ -111,7 +111,7 @@ func (w *workers) release(p *cluster.Process) {
 // takeVictim prefers the workers at which a fault does most harm: one in the middle of an action, and the one that a deploy changes first.
 func (w *workers) takeVictim(ctx context.Context) *cluster.Process {
 	all := slices.Clone(w.run.cluster.Agents)
-	if !w.run.program.Has("action") {
+	if !w.run.program.Has("action", "checkpoints") {
 		return w.take(ctx, all...)
 	}
 	for end := time.Now().Add(4 * time.Second); time.Now().Before(end) && ctx.Err() == nil; sleep.For(ctx, 50*time.Millisecond) {
@@ -139,6 +139,7 @@ func (w *workers) deploy(change func(features []string) []string, begun func()) 
 				begun()
 				<-lasting.Done()
 			}
+			sleep.For(ctx, 2*time.Second) // a platform waits until the new process has been ready for a while
 		}
 		return nil
 	}

@@ -51,7 +51,10 @@ func (a *app) run(ctx context.Context) error {
 	}
 	config := shards.Config{Group: "jobs", Name: a.name, Lease: 2 * time.Second, Resizable: a.has("resizable"), ArrivalValue: a.value}
 	if a.has("action") {
-		config.OnBarrier, config.BarrierCommitted = a.act, shardsql.Committed(a.db)
+		config.OnBarrier, config.BarrierCommitted = a.action(false), shardsql.Committed(a.db)
+	}
+	if a.has("checkpoints") {
+		config.OnCheckpoint, config.CheckpointEvery = a.action(true), time.Second
 	}
 	if a.has("deadline") {
 		config.ProgressDeadline = 4 * time.Second
@@ -116,8 +119,14 @@ func (a *app) value(ctx context.Context, s *shards.Shard) (rows string, err erro
 	return rows, err
 }
 
+func (a *app) action(isCheckpoint bool) func(context.Context, *shards.Shard, shards.Barrier) error {
+	return func(ctx context.Context, s *shards.Shard, b shards.Barrier) error {
+		return a.act(ctx, s, b, isCheckpoint)
+	}
+}
+
 // act records the arrivals, and what the store has before and after a pause. Its tables have no unique key, so only Once prevents a repetition.
-func (a *app) act(ctx context.Context, s *shards.Shard, b shards.Barrier) error {
+func (a *app) act(ctx context.Context, s *shards.Shard, b shards.Barrier, isCheckpoint bool) error {
 	var values []string
 	for _, arrival := range b.Arrivals {
 		values = append(values, fmt.Sprintf("%s/%d=%s", arrival.Shard, arrival.Count, arrival.Value))
@@ -135,7 +144,8 @@ func (a *app) act(ctx context.Context, s *shards.Shard, b shards.Barrier) error 
 		if err := execute(ctx, tx, look, b.Name, 1); err != nil {
 			return err
 		}
-		return execute(ctx, tx, "INSERT INTO actions VALUES ('%s', '%s')", b.Name, strings.Join(values, " "))
+		const record = "INSERT INTO actions (barrier, arrivals, is_checkpoint, token) VALUES ('%s', '%s', %t, %d)"
+		return execute(ctx, tx, record, b.Name, strings.Join(values, " "), isCheckpoint, b.Token)
 	})
 }
 

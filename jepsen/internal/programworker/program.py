@@ -91,7 +91,7 @@ async def value(shard: weir.Shard) -> str:
     return str(await result(db.run(shard, finish(count), read_only=True)))
 
 
-async def act(shard: weir.Shard, barrier: weir.Barrier) -> None:
+async def act(shard: weir.Shard, barrier: weir.Barrier, is_checkpoint: bool = False) -> None:
     values = " ".join(f"{arrival.shard}/{arrival.shard_count}={arrival.value}" for arrival in barrier.arrivals)
     look = "INSERT INTO seen SELECT '{}', {}, source, k, count(*) FROM handled GROUP BY source, k"
 
@@ -102,9 +102,14 @@ async def act(shard: weir.Shard, barrier: weir.Barrier) -> None:
         else:
             await sleep(0.3)
         await result(tx.execute(look.format(barrier.name, 1)))
-        await result(tx.execute(f"INSERT INTO actions VALUES ('{barrier.name}', '{values}')"))
+        row = f"'{barrier.name}', '{values}', {is_checkpoint}, {barrier.token}"
+        await result(tx.execute(f"INSERT INTO actions (barrier, arrivals, is_checkpoint, token) VALUES ({row})"))
 
     await result(db.once(shard, barrier, finish(publish)))
+
+
+async def checkpoint(shard: weir.Shard, barrier: weir.Barrier) -> None:
+    await act(shard, barrier, is_checkpoint=True)
 
 
 class Owner:
@@ -241,6 +246,8 @@ if __name__ == "__main__":
         "jobs", name=NAME, lease=2, resizable="resizable" in FEATURES, arrival_value=finish(value),
         on_barrier=finish(act) if "action" in FEATURES else None,
         barrier_committed=db.committed if "action" in FEATURES else None,
+        on_checkpoint=finish(checkpoint) if "checkpoints" in FEATURES else None,
+        checkpoint_every=1 if "checkpoints" in FEATURES else None,
         progress_deadline=4 if "deadline" in FEATURES else None,
         lag=weir.Lag(measure_lags, limit=5) if "lag" in FEATURES else None,
     ), finish(handle))
