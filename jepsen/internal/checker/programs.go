@@ -25,8 +25,8 @@ const (
 	// overdueAfter is when health has to know of a wait, and falseFor how long a report may be wrong.
 	overdueAfter = 10 * time.Second
 	falseFor     = 3 * time.Second
-	// reportLasts lets a report of overdue work stand for a while. After a new start of a handler, its deadline has to pass again.
-	reportLasts = 8 * time.Second
+	// reportLasts lets a report of overdue work stand for a while. If the work then waits for another cause, Weir has as long again.
+	reportLasts = overdueAfter + falseFor
 	// AlarmAfterTrouble is how long health may remember trouble.
 	AlarmAfterTrouble = time.Minute
 )
