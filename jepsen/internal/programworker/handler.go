@@ -96,8 +96,23 @@ func (o *owner) work(ctx context.Context, tx *sql.Tx, usual time.Duration) error
 	return errors.Join(ctx.Err(), o.failure())
 }
 
-func read(ctx context.Context, tx *sql.Tx, format string, args ...any) (events []event, err error) {
-	rows, err := tx.QueryContext(ctx, fmt.Sprintf(format, args...))
+// read returns a source's next events. If there are none, the shard has reached the number that was the highest before it looked.
+func (o *owner) read(ctx context.Context, tx *sql.Tx, source, format string, args ...any) (events []event, err error) {
+	var highest int64
+	if o.has("watermark-by-" + source) {
+		err = tx.QueryRowContext(ctx, "SELECT id FROM event_counter").Scan(&highest)
+	}
+	if err == nil {
+		events, err = queryEvents(ctx, tx, fmt.Sprintf(format, args...))
+	}
+	if err == nil && len(events) == 0 {
+		o.shard.Advance(highest)
+	}
+	return events, err
+}
+
+func queryEvents(ctx context.Context, tx *sql.Tx, query string) (events []event, err error) {
+	rows, err := tx.QueryContext(ctx, query)
 	if err != nil {
 		return nil, err
 	}
@@ -140,7 +155,7 @@ func (o *owner) record(ctx context.Context, tx *sql.Tx, source string, events []
 
 func (o *owner) poll(ctx context.Context) error {
 	return shardsql.Poll(ctx, o.db, o.shard, func(ctx context.Context, tx *sql.Tx) (int, error) {
-		events, err := read(ctx, tx, "SELECT n, n, k, '' FROM outbox WHERE %s ORDER BY n LIMIT 100", o.mine)
+		events, err := o.read(ctx, tx, "poll", "SELECT n, n, k, '' FROM outbox WHERE %s ORDER BY n LIMIT 100", o.mine)
 		for _, e := range events {
 			if err == nil {
 				err = execute(ctx, tx, "DELETE FROM outbox WHERE n = %d", e.number)
@@ -159,7 +174,8 @@ func (o *owner) consume(ctx context.Context) error {
 		table.Counter = ""
 	}
 	return shardsql.Consume(ctx, o.db, o.shard, "events", table, func(ctx context.Context, tx *sql.Tx, cursor *shardsql.Cursor) error {
-		events, err := read(ctx, tx, "SELECT id, n, k, marker FROM events WHERE %s AND id > %d ORDER BY id LIMIT 100", o.mine, cursor.After().ID)
+		const next = "SELECT id, n, k, marker FROM events WHERE %s AND id > %d ORDER BY id LIMIT 100"
+		events, err := o.read(ctx, tx, "consume", next, o.mine, cursor.After().ID)
 		if err != nil {
 			return err
 		}
@@ -221,7 +237,7 @@ func (o *owner) follow(ctx context.Context) (err error) {
 func (o *owner) step(ctx context.Context, tx *sql.Tx, passed event) (marker event, err error) {
 	const next = `SELECT id, n, k, marker FROM events e WHERE n > (SELECT min(n) FROM offsets WHERE %[1]s)
 		AND (marker <> '' OR (%[1]s AND n > (SELECT n FROM offsets o WHERE o.k = e.k))) ORDER BY n LIMIT 100`
-	events, err := read(ctx, tx, next, o.mine)
+	events, err := o.read(ctx, tx, "loop", next, o.mine)
 	if err != nil {
 		return marker, err
 	}

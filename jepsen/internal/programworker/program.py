@@ -139,6 +139,14 @@ class Owner:
             await result(tx.execute("INSERT INTO slow_commits VALUES (1)"))
         self.check()
 
+    async def read(self, tx: Any, source: str, query: str) -> list[Event]:
+        advances = f"watermark-by-{source}" in FEATURES
+        highest = (await read(tx, "SELECT id FROM event_counter"))[0][0] if advances else 0
+        events = await read(tx, query)
+        if not events:
+            self.shard.advance(highest)
+        return events
+
     async def record(self, tx: Any, source: str, events: list[Event]) -> None:
         if not events:
             return self.check()
@@ -157,7 +165,8 @@ class Owner:
 
     async def poll(self) -> None:
         async def batch(tx: Any) -> int:
-            events = await read(tx, f"SELECT n, n, k, '' FROM outbox WHERE {self.mine} ORDER BY n LIMIT 100")
+            events = await self.read(
+                tx, "poll", f"SELECT n, n, k, '' FROM outbox WHERE {self.mine} ORDER BY n LIMIT 100")
             for _, number, _, _ in events:
                 await result(tx.execute(f"DELETE FROM outbox WHERE n = {number}"))
             await self.record(tx, "poll", events)
@@ -167,8 +176,8 @@ class Owner:
 
     async def consume(self) -> None:
         async def batch(tx: Any, cursor: weir.sql.Cursor) -> None:
-            due = f"{self.mine} AND id > {cursor.after.id}"
-            events = await read(tx, f"SELECT id, n, k, marker FROM events WHERE {due} ORDER BY id LIMIT 100")
+            due = f"{self.mine} AND id > {cursor.after.id} ORDER BY id LIMIT 100"
+            events = await self.read(tx, "consume", f"SELECT id, n, k, marker FROM events WHERE {due}")
             await self.record(tx, "consume", [event for event in events if cursor.take(event[2], (0, event[0]))])
 
         await result(db.consume(
@@ -210,7 +219,7 @@ class Owner:
                 due = 0
 
     async def step(self, tx: Any, passed: Event | None) -> Event | None:
-        events = await read(tx, f"""
+        events = await self.read(tx, "loop", f"""
             SELECT id, n, k, marker FROM events e WHERE n > (SELECT min(n) FROM offsets WHERE {self.mine})
             AND (marker <> '' OR ({self.mine} AND n > (SELECT n FROM offsets o WHERE o.k = e.k)))
             ORDER BY n LIMIT 100""")
