@@ -140,10 +140,7 @@ func (e *Evaluator) count() (c census) {
 			c.addTroubled(&c.parked, fsm.ShardParked.String(), t, row, row.PhaseMS)
 		case e.group.Status != fsm.ChangefeedRunning:
 		case e.awaited(row.Incarnation):
-			c.awaited++
-			if row.HasRun {
-				c.perhapsWorking++
-			}
+			c.addAwaited(row)
 		case crashes.Isolated():
 			c.isolated.addByCrashes(t, row, crashes.Strikes)
 			c.noteTrouble(ReasonShardIsolated, t, row, crashes.IsolatedAtMS())
@@ -168,6 +165,13 @@ func (e *Evaluator) count() (c census) {
 		c.restarting = c.failedOnce
 	}
 	return c
+}
+
+func (c *census) addAwaited(row fsm.Dispatcher) {
+	c.awaited++
+	if row.HasRun {
+		c.perhapsWorking++
+	}
 }
 
 func (e *Evaluator) countStrikes(c *census, t fsm.Table, row fsm.Dispatcher, crashes *crashpolicy.Shard) {

@@ -62,7 +62,7 @@ func TestTruthComparesHealthWithTheWaits(t *testing.T) {
 		"catching up":         {func(i int, s *ProgramSample) { s.Waits = waitSince(2*i - 200) }, nil},
 		"a hidden wait":       {func(_ int, s *ProgramSample) { s.Waits = []Wait{{Hidden: true}} }, nil},
 		"a true alarm":        {func(_ int, s *ProgramSample) { s.Waits, s.Health = waitSince(0), "degraded" }, nil},
-		"a report every 13 s":  {func(i int, s *ProgramSample) { s.Waits, s.Health = waitSince(0), okUnless(i%13 == 0) }, nil},
+		"a report every 13 s": {func(i int, s *ProgramSample) { s.Waits, s.Health = waitSince(0), okUnless(i%13 == 0) }, nil},
 		"a report every 15 s": {func(i int, s *ProgramSample) { s.Waits, s.Health = waitSince(0), okUnless(i%15 == 0) }, []string{WaitOfEvent}},
 		"a false alarm":       {func(_ int, s *ProgramSample) { s.Health = "degraded" }, []string{"false alarm"}},
 		"a recent trouble":    {func(i int, s *ProgramSample) { s.Health, s.Troubled = "degraded", i < 20 }, nil},

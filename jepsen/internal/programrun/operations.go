@@ -31,7 +31,7 @@ func (r *run) routine() map[string]operation {
 
 func (r *run) operate(ctx context.Context, w program.Word) error {
 	if sleep.For(ctx, w.At); ctx.Err() != nil {
-		return nil //nolint:nilerr // a finding has ended the run
+		return nil // a finding has ended the run
 	}
 	do := r.routine()[w.Name]
 	if do == nil {

@@ -55,14 +55,14 @@ func (w *workers) install(p *cluster.Process, features []string) error {
 	if slices.Contains(features, "python") || slices.Contains(features, "asyncio") {
 		command = w.run.PythonWorker
 	}
-	script := "exec"
+	script := []string{"exec"}
 	for _, argument := range slices.Concat(command, []string{p.Name, w.run.store.relay.dir}, features) {
-		script += " '" + strings.ReplaceAll(argument, "'", `'\''`) + "'"
+		script = append(script, "'"+strings.ReplaceAll(argument, "'", `'\''`)+"'")
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.features[p] = features
-	return replaceFile(w.run.path(p.Name+".sh"), []byte(script+"\n"))
+	return replaceFile(w.run.path(p.Name+".sh"), []byte(strings.Join(script, " ")+"\n"))
 }
 
 func (w *workers) awaitRegistration(ctx context.Context, p *cluster.Process, after uint64) error {
