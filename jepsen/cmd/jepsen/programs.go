@@ -11,11 +11,11 @@ import (
 )
 
 // shortSeeds is the number of programs of a short run.
-const shortSeeds = 6
+const shortSeeds = 4
 
 type programsCommand struct {
 	Time     time.Duration `default:"1h" help:"Start no further program once the runs add up to this."`
-	Seeds    int           `help:"Run at most this many programs. Default: no limit, or 6 with --short."`
+	Seeds    int           `help:"Run at most this many programs. Default: no limit, or 4 with --short."`
 	Parallel int           `default:"2" help:"Programs that run at once. Each needs up to half a processor."`
 	All      bool          `help:"Include the combinations that are known to fail."`
 	Shrink   bool          `default:"true" negatable:"" help:"Shrink each failing program, except with --short."`

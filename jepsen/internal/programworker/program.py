@@ -47,6 +47,9 @@ db, second = open_database("app"), open_database("second")
 
 def finish(step: Step) -> Callable[..., Any]:
     """Returns the function in the style that the program passes to Weir."""
+    if TASKS:
+        return step
+
     def blocking(*args: Any) -> Any:
         try:
             step(*args).send(None)
@@ -54,7 +57,7 @@ def finish(step: Step) -> Callable[..., Any]:
             return end.value
         raise RuntimeError("a step has suspended without an event loop")
 
-    return step if TASKS else blocking
+    return blocking
 
 
 async def result(value: Any) -> Any:
@@ -232,7 +235,7 @@ class Owner:
         return marker
 
     async def arrive(self, name: str) -> None:
-        arrive = self.shard.arrive_async if TASKS else self.shard.arrive
+        arrive: Callable[..., Any] = self.shard.arrive_async if TASKS else self.shard.arrive
         await result(arrive(name, lambda: finish(value)(self.shard)))
 
 
