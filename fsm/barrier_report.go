@@ -21,7 +21,7 @@ func (m *ReportBarrier) apply(s *State, x entryContext) Verdict {
 			continue
 		}
 		for j, p := range r.Pairs {
-			v.Reports = append(v.Reports, s.applyBarrierReport(n.Incarnation, r, p, r.ValueOf(j), x))
+			v.Reports = append(v.Reports, s.applyBarrierReport(n.Incarnation, r, p, r.ValueOf(j), r.ServerRunsOf(j), x))
 		}
 	}
 	return v
@@ -110,19 +110,19 @@ func (d *data) answerPair(inc Incarnation, r *checkedReport, p Pair, value strin
 		return d.answerPassed(row, t, r)
 	case BarrierReportWritten, BarrierReportNotBegun, BarrierReportUnknown:
 		return d.answerHolder(row, r.BarrierReport)
-	case BarrierReportFound, BarrierReportAlreadyCommitted:
+	case BarrierReportFound, BarrierReportAlreadyCommitted, BarrierReportStoreRestarted:
 	}
 	return Malformed
 }
 
 // applyBarrierReport answers one placement's report, and records it if it counts.
-func (s *State) applyBarrierReport(inc Incarnation, r *checkedReport, p Pair, value string, x entryContext) Reason {
+func (s *State) applyBarrierReport(inc Incarnation, r *checkedReport, p Pair, value, serverRuns string, x entryContext) Reason {
 	if answer := s.answerPair(inc, r, p, value); answer != ReportCounted {
 		return answer
 	}
 	row, _ := s.Dispatcher(p.Dispatcher)
 	if feed, _ := s.ChangefeedByID(ChangefeedID(s.feedOf(row))); feed.IsGroup() {
-		s.recordShardReport(feed, row, r.BarrierReport, value, x)
+		s.recordShardReport(feed, row, r.BarrierReport, value, serverRuns, x)
 		return ReportCounted
 	}
 	b, _ := s.Barrier(r.Key)
@@ -142,7 +142,7 @@ func (s *State) applyBarrierReport(inc Incarnation, r *checkedReport, p Pair, va
 			s.setBarrier(b)
 		}
 		s.markDirty(b.Key)
-	case BarrierReportFound, BarrierReportAlreadyCommitted: // never counted for a changefeed
+	case BarrierReportFound, BarrierReportAlreadyCommitted, BarrierReportStoreRestarted: // never counted for a changefeed
 	}
 	return ReportCounted
 }
@@ -172,7 +172,7 @@ func (d *data) BarrierAnswerAll(inc Incarnation, r *BarrierReport) Reason {
 }
 
 func (s *State) applyAllReport(inc Incarnation, r *checkedReport, x entryContext) Reason {
-	return s.answerAll(inc, r.BarrierReport, func(p Pair) Reason { return s.applyBarrierReport(inc, r, p, "", x) })
+	return s.answerAll(inc, r.BarrierReport, func(p Pair) Reason { return s.applyBarrierReport(inc, r, p, "", "", x) })
 }
 
 // answerAll handles a report that stands for a node's whole running set. It calls answerOne for each participating placement and

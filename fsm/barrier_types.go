@@ -85,6 +85,7 @@ const (
 	BarrierReportUnknown                                       // the write may or may not have reached the sink
 	BarrierReportFound                                         // a shard has found its group's barrier in its stream, and asks to open it
 	BarrierReportAlreadyCommitted                              // an earlier barrier of the same name has committed a group's action
+	BarrierReportStoreRestarted                                // the store of a group's action may have lost commits that the arrivals describe
 )
 
 // Pair names a placement.
@@ -116,6 +117,16 @@ type BarrierReport struct {
 	// BarrierReportWaiting of shards.
 	Name   string
 	Values []string
+	// ServerRuns is empty, or has [Arrival.ServerRuns] for each pair. It needs [Level9].
+	ServerRuns []string
+}
+
+// ServerRunsOf returns the server runs of the pair at that index.
+func (r *BarrierReport) ServerRunsOf(i int) string {
+	if i < len(r.ServerRuns) {
+		return r.ServerRuns[i]
+	}
+	return ""
 }
 
 // ValueOf returns the value of the pair at that index.

@@ -200,6 +200,10 @@ func (m *ReportBarrier) Code(c *wire.Coder) {
 			wire.Str(c, &m.Reports[i].Name)
 			wire.Slice(c, &m.Reports[i].Values, wire.Str[string])
 		}
+	}, func(c *wire.Coder) {
+		for i := range m.Reports {
+			wire.Slice(c, &m.Reports[i].ServerRuns, wire.Str[string])
+		}
 	})
 }
 

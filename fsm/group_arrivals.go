@@ -18,6 +18,8 @@ const (
 	MaxArrivalValueAtLevel8 = 256
 	// MaxArrivalBytes limits the sum of a barrier's values, which one order and one response carry.
 	MaxArrivalBytes = MaxBarrierShards * MaxArrivalValueAtLevel8
+	// MaxServerRuns is the limit of [Arrival.ServerRuns] in bytes.
+	MaxServerRuns = 4096
 )
 
 // Arrival is the value with which a shard has arrived at a barrier. It names the shard itself, because a split may replace that
@@ -30,6 +32,8 @@ type Arrival struct {
 	// Count is the shard's own count, or zero for a named shard.
 	Count uint32
 	Value string
+	// ServerRuns names the runs of the database servers in which the owner has worked. Only the workers interpret it.
+	ServerRuns string
 }
 
 type arrivalKey struct {
@@ -50,6 +54,7 @@ func (a *Arrival) code(c *wire.Coder) {
 	wire.Str(c, &a.Shard)
 	wire.Uint32(c, &a.Count)
 	wire.Str(c, &a.Value)
+	wire.Optional(c, func(c *wire.Coder) { wire.Str(c, &a.ServerRuns) })
 }
 
 // IsArrivalValue reports whether a shard can arrive with the text, given the limit that applies.
@@ -93,14 +98,15 @@ func (s *State) dropArrivals(key BarrierKey) {
 // finalizeArrivals is called when all shards have arrived. Each has replaced the value of its former owner, so only the values of
 // shards that were replaced or removed remain to be deleted. It returns the number and the size of the others.
 func (s *State) finalizeArrivals(key BarrierKey) (count uint32, bytes int) {
+	runBytes := 0
 	for _, a := range slices.Collect(s.storedArrivals(key)) {
 		if row, exists := s.Dispatcher(a.Dispatcher); exists && !row.Leaving {
-			count, bytes = count+1, bytes+len(a.Value)
+			count, bytes, runBytes = count+1, bytes+len(a.Value), runBytes+len(a.ServerRuns)
 		} else {
 			s.arrivals.drop(&s.hash, a.key())
 		}
 	}
-	return count, bytes
+	return count, max(bytes, runBytes)
 }
 
 // answerShard answers the report of a shard's current placement.
@@ -117,7 +123,7 @@ func (d *data) answerShard(group *Changefeed, row Dispatcher, r *checkedReport, 
 		return BarrierForget
 	case b.Status == BarrierEnded:
 		return b.finalAnswer()
-	case r.What == BarrierReportWritten || d.reportsNamesake(r.What):
+	case r.What == BarrierReportWritten || d.reportsNamesake(r.What) || (r.What == BarrierReportStoreRestarted && d.comparesServerRuns()):
 		return d.answerHolder(row, r.BarrierReport)
 	case r.What != BarrierReportWaiting || !IsArrivalValue(value, d.arrivalValueLimit()):
 		return Malformed
@@ -145,12 +151,19 @@ func (d *data) reportsNamesake(what BarrierReportKind) bool {
 }
 
 // recordShardReport records a report that answerShard has counted.
-func (s *State) recordShardReport(group Changefeed, row Dispatcher, r *BarrierReport, value string, x entryContext) {
+func (s *State) recordShardReport(group Changefeed, row Dispatcher, r *BarrierReport, value, serverRuns string, x entryContext) {
 	if r.What == BarrierReportFound {
 		s.openGroupBarrier(group, Barrier{Name: r.Name, OpenedBy: row.ID}, 0, x)
 		return
 	}
 	b, _ := s.Barrier(r.Key)
+	if r.What == BarrierReportStoreRestarted {
+		s.restartAfterStore(b, x)
+		return
+	}
+	if !s.comparesServerRuns() {
+		serverRuns = ""
+	}
 	if s.reportsNamesake(r.What) {
 		// The holder's store says that a forgotten barrier of this name has committed the action. The shards may pass, but no client
 		// must take these values for the ones that were committed.
@@ -165,6 +178,7 @@ func (s *State) recordShardReport(group Changefeed, row Dispatcher, r *BarrierRe
 		t, _ := s.Table(row.Table)
 		s.arrivals.put(&s.hash, Arrival{
 			Key: b.Key, Dispatcher: row.ID, Epoch: row.Epoch, Shard: t.Name, Count: group.KeysOf(&t).Count, Value: value,
+			ServerRuns: serverRuns,
 		})
 	}
 	row.Position, row.Waits = b.Key.Before(), true

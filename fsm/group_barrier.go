@@ -112,7 +112,7 @@ func (d *data) GroupBarrierNamed(group *Changefeed, name string) (Barrier, bool)
 }
 
 // RequestBarrier opens a barrier of a group, at which each shard arrives at its next clean point. If the group knows the name, the
-// command changes nothing, unless that barrier was canceled before its action began. [Facts.At] has the barrier's number as its ts.
+// command changes nothing, unless that barrier was canceled before its action could commit. [Facts.At] has the barrier's number as its ts.
 type RequestBarrier struct {
 	Group, Name string
 	// TimeoutMS is the time in which the action must begin. Zero selects Policy.BarrierDeadlineMS.
@@ -151,7 +151,7 @@ func (m *RequestBarrier) apply(s *State, x entryContext) Verdict {
 		return v
 	}
 	b, known := s.GroupBarrierNamed(&group, m.Name)
-	if hadNoEffect := b.Result == BarrierVoid && !b.Begun(); known && !hadNoEffect {
+	if known && !b.canBeRequestedAgain() {
 		if b.Checkpoint != m.Checkpoint { // the other kind has another action, and other guarantees
 			return malformed("a barrier and a checkpoint cannot have the same name; choose another name")
 		}

@@ -26,6 +26,7 @@ const (
 	CancelRestored
 	CancelValuesTooLarge
 	CancelSuperseded // the requested barrier
+	CancelStoreRestarted
 )
 
 // String returns the stable code, or "" for the zero value.
@@ -38,6 +39,7 @@ func (c CancelCode) String() string {
 		CancelShardFatal: "shard_fatal_error", CancelShardFailing: "shard_failing", CancelShardUnowned: "shard_unowned",
 		CancelWorkerUnsupported: "worker_unsupported", CancelNoAction: "no_worker_has_action", CancelNoShards: "no_shards",
 		CancelTooManyShards: "too_many_shards", CancelRestored: "cluster_restored", CancelValuesTooLarge: "values_too_large", CancelSuperseded: "superseded",
+		CancelStoreRestarted: "store_restarted",
 	}, c)
 }
 
@@ -100,6 +102,8 @@ func (c *Cancellation) sentence() string {
 		return fmt.Sprintf("the values of its shards had more than %d bytes in all", MaxArrivalBytes)
 	case CancelSuperseded:
 		return "barrier " + c.Subject + " was requested before any shard had arrived"
+	case CancelStoreRestarted:
+		return "the database of its action had restarted or failed over, and may have lost commits that the arrivals describe"
 	}
 	return ""
 }
@@ -166,6 +170,22 @@ func (s *State) interruptBarrier(group ChangefeedID, why Cancellation, x entryCo
 	if b, open := s.OpenGroupBarrier(group); open && !b.Begun() {
 		s.cancelGroupBarrier(b, why, x)
 	}
+}
+
+// restartAfterStore cancels a barrier whose action has refused to commit. Any running shard may remember progress that the store has lost,
+// and would have the next barrier canceled too, so all of them start again.
+func (s *State) restartAfterStore(b Barrier, x entryContext) {
+	s.cancelGroupBarrier(b, Cancellation{Code: CancelStoreRestarted}, x)
+	for _, listed := range slices.Collect(s.dispatchersOfFeed(b.Key.Changefeed)) {
+		if row, exists := s.Dispatcher(listed.ID); exists && (row.Phase == Running || row.Phase == Starting) {
+			s.stopForPause(row, BarrierCanceled.String(), x)
+		}
+	}
+}
+
+// canBeRequestedAgain reports whether a barrier was canceled at a point at which its action could not commit.
+func (b *Barrier) canBeRequestedAgain() bool {
+	return b.Result == BarrierVoid && (!b.Begun() || b.Cancellation.Code == CancelStoreRestarted)
 }
 
 // voidGroupBarriers is for a restore. The lost cluster may have ended these barriers, after which the arrivals describe nothing.

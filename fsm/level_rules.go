@@ -152,3 +152,6 @@ func (d *data) advancesPastNewShards() bool { return d.atRecordedLevel(Level9) }
 
 // Before, the value of an arrival had at most 256 bytes.
 func (d *data) allowsLargeValues() bool { return d.atRecordedLevel(Level9) }
+
+// Before, an arrival did not say in which runs of its database servers the shard had worked, so an action could commit after a failover.
+func (d *data) comparesServerRuns() bool { return d.atRecordedLevel(Level9) }

@@ -74,7 +74,7 @@ func (b BarrierReportKind) String() string {
 	return enumName([]string{
 		BarrierReportWaiting: "waiting", BarrierReportWritten: "written", BarrierReportPassed: "passed",
 		BarrierReportNotBegun: "not-begun", BarrierReportUnknown: "unknown", BarrierReportFound: "found",
-		BarrierReportAlreadyCommitted: "already-committed",
+		BarrierReportAlreadyCommitted: "already-committed", BarrierReportStoreRestarted: "store-restarted",
 	}, b)
 }
 

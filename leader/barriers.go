@@ -64,6 +64,9 @@ func bytesIn(m *session.BarrierReport) (n int) {
 		for _, value := range rep.Values {
 			n += len(value)
 		}
+		for _, runs := range rep.ServerRuns {
+			n += len(runs)
+		}
 	}
 	return n
 }
@@ -154,6 +157,7 @@ func prepareResponse(view *fsm.View, inc fsm.Incarnation, m *session.BarrierRepo
 			continue
 		}
 		answers := view.BarrierAnswers(inc, rep)
+		proposal.hasServerRuns = view.RequireLevel(fsm.Level9).OK()
 		for j := range rep.Pairs {
 			result, decided := proposal.final(answers[j])
 			resp.results = append(resp.results, result)
@@ -196,6 +200,8 @@ type barrierProposal struct {
 	slots    []resultSlot       // in the order of the commands' results
 	last     *fsm.BarrierReport // the report whose pairs are being added
 	size     int                // of the last command
+	// hasServerRuns is false while a server of an earlier release may have to decode the commands.
+	hasServerRuns bool
 }
 
 // resultSlot says that the next result of a command belongs at an index of a response.
@@ -225,7 +231,7 @@ func (a *barrierProposal) addAll(rep *fsm.BarrierReport, resp *pendingResponse, 
 }
 
 func (a *barrierProposal) addPair(rep *fsm.BarrierReport, pair int, resp *pendingResponse, at int) {
-	size := pairSize + len(rep.ValueOf(pair))
+	size := pairSize + len(rep.ValueOf(pair)) + len(rep.ServerRunsOf(pair))
 	if a.last != rep || a.size+size > reportBytes {
 		a.begin(rep)
 	}
@@ -235,6 +241,9 @@ func (a *barrierProposal) addPair(rep *fsm.BarrierReport, pair int, resp *pendin
 	if len(rep.Values) > 0 {
 		mine.Values = append(mine.Values, rep.ValueOf(pair))
 	}
+	if len(rep.ServerRuns) > 0 && a.hasServerRuns {
+		mine.ServerRuns = append(mine.ServerRuns, rep.ServerRunsOf(pair))
+	}
 	a.size += size
 	a.slots = append(a.slots, resultSlot{resp, at, len(a.commands) - 1})
 }
@@ -242,13 +251,13 @@ func (a *barrierProposal) addPair(rep *fsm.BarrierReport, pair int, resp *pendin
 // begin adds a report without pairs, to a new command if the last one has no room.
 func (a *barrierProposal) begin(rep *fsm.BarrierReport) {
 	size := sizeOf(rep)
-	if len(a.commands) == 0 || a.size+size+pairSize+fsm.MaxArrivalValue > reportBytes {
+	if len(a.commands) == 0 || a.size+size+pairSize+fsm.MaxArrivalValue+fsm.MaxServerRuns > reportBytes {
 		a.commands = append(a.commands, &fsm.ReportBarrier{Node: a.node, Incarnation: a.inc})
 		a.size = 0
 	}
 	c := a.commands[len(a.commands)-1]
 	part := *rep
-	part.Pairs, part.Values = nil, nil
+	part.Pairs, part.Values, part.ServerRuns = nil, nil, nil
 	c.Reports = append(c.Reports, part)
 	a.last, a.size = rep, a.size+size
 }

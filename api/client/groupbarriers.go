@@ -114,6 +114,9 @@ func barrierError(b *weirv1.GroupBarrier) error {
 		if b.GetFoundInStream() {
 			return e.saying(m.Next("the shards open it again when they find it in their streams; remove that cause, and wait for it again"))
 		}
+		if b.GetCancelCode() == "store_restarted" {
+			return e.saying(m.Next("request it again; the shards are starting again, and read their progress anew"))
+		}
 		if b.GetBegun() {
 			return e.saying(m.Next("check whether its action, which had begun, has committed; another barrier needs another name"))
 		}

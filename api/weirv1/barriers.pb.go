@@ -1251,7 +1251,9 @@ type Arrival struct {
 	Count uint32 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
 	Value string `protobuf:"bytes,3,opt,name=value,proto3" json:"value,omitempty"`
 	// The fencing token of the owner that has arrived.
-	Token         uint64 `protobuf:"varint,4,opt,name=token,proto3" json:"token,omitempty"`
+	Token uint64 `protobuf:"varint,4,opt,name=token,proto3" json:"token,omitempty"`
+	// For the worker that runs the action: the runs of the database servers at which that owner had claimed the shard.
+	ServerRuns    string `protobuf:"bytes,5,opt,name=server_runs,json=serverRuns,proto3" json:"server_runs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1312,6 +1314,13 @@ func (x *Arrival) GetToken() uint64 {
 		return x.Token
 	}
 	return 0
+}
+
+func (x *Arrival) GetServerRuns() string {
+	if x != nil {
+		return x.ServerRuns
+	}
+	return ""
 }
 
 var File_weir_v1_barriers_proto protoreflect.FileDescriptor
@@ -1422,12 +1431,14 @@ const file_weir_v1_barriers_proto_rawDesc = "" +
 	"permission\x124\n" +
 	"\bdecision\x18\x06 \x01(\x0e2\x18.weir.v1.BarrierDecisionR\bdecision\"H\n" +
 	"\x15DecideBarrierResponse\x12/\n" +
-	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\"a\n" +
+	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\"\x82\x01\n" +
 	"\aArrival\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\tR\x05shard\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\rR\x05count\x12\x14\n" +
 	"\x05value\x18\x03 \x01(\tR\x05value\x12\x14\n" +
-	"\x05token\x18\x04 \x01(\x04R\x05token*e\n" +
+	"\x05token\x18\x04 \x01(\x04R\x05token\x12\x1f\n" +
+	"\vserver_runs\x18\x05 \x01(\tR\n" +
+	"serverRuns*e\n" +
 	"\tInfluence\x12\x19\n" +
 	"\x15INFLUENCE_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10INFLUENCE_TABLES\x10\x01\x12\x14\n" +

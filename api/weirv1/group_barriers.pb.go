@@ -181,7 +181,7 @@ type GroupBarrier struct {
 	EndedBeforeRequest bool `protobuf:"varint,22,opt,name=ended_before_request,json=endedBeforeRequest,proto3" json:"ended_before_request,omitempty"`
 	// Why it was canceled, for programs: "on_request", "deadline", "group_paused", "shard_parked", "shard_fatal_error", "shard_failing",
 	// "shard_unowned", "worker_unsupported", "no_worker_has_action", "no_shards", "too_many_shards", "cluster_restored",
-	// "values_too_large" or "superseded". It is empty if that happened below feature level 9.
+	// "values_too_large", "superseded" or "store_restarted". It is empty if that happened below feature level 9.
 	CancelCode string `protobuf:"bytes,23,opt,name=cancel_code,json=cancelCode,proto3" json:"cancel_code,omitempty"`
 	// It is a checkpoint, so no shard waits for it.
 	Checkpoint    bool `protobuf:"varint,24,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
@@ -628,7 +628,7 @@ type RequestBarrierRequest struct {
 	Header *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	Group  string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
 	// 1 to 128 bytes of printable text, without a space at either end. A name among the group's last 256 means the same barrier, unless
-	// that was canceled before its action began.
+	// that was canceled before its action began, or with the code "store_restarted".
 	Name string `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
 	// The barrier is canceled unless its action begins within this time. At most 24 hours; 0 selects the policy's barrier deadline.
 	TimeoutMs uint64 `protobuf:"varint,4,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`

@@ -156,6 +156,8 @@ const (
 	BarrierSaid_BARRIER_SAID_FOUND BarrierSaid = 6
 	// From the shard that runs a group's action: an earlier barrier of this name has committed it. This needs feature level 9.
 	BarrierSaid_BARRIER_SAID_ALREADY_COMMITTED BarrierSaid = 7
+	// From the shard that runs a group's action: its database may have lost commits that the arrivals describe. This needs feature level 9.
+	BarrierSaid_BARRIER_SAID_STORE_RESTARTED BarrierSaid = 8
 )
 
 // Enum value maps for BarrierSaid.
@@ -169,6 +171,7 @@ var (
 		5: "BARRIER_SAID_UNKNOWN",
 		6: "BARRIER_SAID_FOUND",
 		7: "BARRIER_SAID_ALREADY_COMMITTED",
+		8: "BARRIER_SAID_STORE_RESTARTED",
 	}
 	BarrierSaid_value = map[string]int32{
 		"BARRIER_SAID_UNSPECIFIED":       0,
@@ -179,6 +182,7 @@ var (
 		"BARRIER_SAID_UNKNOWN":           5,
 		"BARRIER_SAID_FOUND":             6,
 		"BARRIER_SAID_ALREADY_COMMITTED": 7,
+		"BARRIER_SAID_STORE_RESTARTED":   8,
 	}
 )
 
@@ -2017,7 +2021,9 @@ type BarrierReport struct {
 	// For FOUND: the barrier's name.
 	Name string `protobuf:"bytes,11,opt,name=name,proto3" json:"name,omitempty"`
 	// For the WAITING of shards: the value of each pair, of at most 256 bytes.
-	Values        []string `protobuf:"bytes,12,rep,name=values,proto3" json:"values,omitempty"`
+	Values []string `protobuf:"bytes,12,rep,name=values,proto3" json:"values,omitempty"`
+	// For the WAITING of shards: nothing, or for each pair the runs of the database servers at which it has claimed, in at most 4,096 bytes.
+	ServerRuns    []string `protobuf:"bytes,13,rep,name=server_runs,json=serverRuns,proto3" json:"server_runs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2132,6 +2138,13 @@ func (x *BarrierReport) GetName() string {
 func (x *BarrierReport) GetValues() []string {
 	if x != nil {
 		return x.Values
+	}
+	return nil
+}
+
+func (x *BarrierReport) GetServerRuns() []string {
+	if x != nil {
+		return x.ServerRuns
 	}
 	return nil
 }
@@ -3913,7 +3926,7 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"BarrierKey\x12#\n" +
 	"\rchangefeed_id\x18\x01 \x01(\x04R\fchangefeedId\x12\x10\n" +
 	"\x03run\x18\x02 \x01(\x04R\x03run\x12!\n" +
-	"\x02at\x18\x03 \x01(\v2\x11.weir.v1.PositionR\x02at\"\x9a\x03\n" +
+	"\x02at\x18\x03 \x01(\v2\x11.weir.v1.PositionR\x02at\"\xbb\x03\n" +
 	"\rBarrierReport\x12%\n" +
 	"\x03key\x18\x01 \x01(\v2\x13.weir.v1.BarrierKeyR\x03key\x12(\n" +
 	"\x04what\x18\x02 \x01(\x0e2\x14.weir.v1.BarrierSaidR\x04what\x12#\n" +
@@ -3929,7 +3942,9 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\x06traces\x18\n" +
 	" \x03(\v2\x13.weir.v1.TableTraceR\x06traces\x12\x12\n" +
 	"\x04name\x18\v \x01(\tR\x04name\x12\x16\n" +
-	"\x06values\x18\f \x03(\tR\x06values\"T\n" +
+	"\x06values\x18\f \x03(\tR\x06values\x12\x1f\n" +
+	"\vserver_runs\x18\r \x03(\tR\n" +
+	"serverRuns\"T\n" +
 	"\x0eBarrierReports\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x120\n" +
 	"\areports\x18\x02 \x03(\v2\x16.weir.v1.BarrierReportR\areports\"/\n" +
@@ -4076,7 +4091,7 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\x13REPORT_KIND_RUNNING\x10\x01\x12\x17\n" +
 	"\x13REPORT_KIND_STOPPED\x10\x02\x12\x1c\n" +
 	"\x18REPORT_KIND_START_FAILED\x10\x03\x12\x14\n" +
-	"\x10REPORT_KIND_WARM\x10\x04*\xea\x01\n" +
+	"\x10REPORT_KIND_WARM\x10\x04*\x8c\x02\n" +
 	"\vBarrierSaid\x12\x1c\n" +
 	"\x18BARRIER_SAID_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14BARRIER_SAID_WAITING\x10\x01\x12\x18\n" +
@@ -4085,7 +4100,8 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\x16BARRIER_SAID_NOT_BEGUN\x10\x04\x12\x18\n" +
 	"\x14BARRIER_SAID_UNKNOWN\x10\x05\x12\x16\n" +
 	"\x12BARRIER_SAID_FOUND\x10\x06\x12\"\n" +
-	"\x1eBARRIER_SAID_ALREADY_COMMITTED\x10\a*j\n" +
+	"\x1eBARRIER_SAID_ALREADY_COMMITTED\x10\a\x12 \n" +
+	"\x1cBARRIER_SAID_STORE_RESTARTED\x10\b*j\n" +
 	"\tOrderKind\x12\x1a\n" +
 	"\x16ORDER_KIND_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10ORDER_KIND_START\x10\x01\x12\x13\n" +

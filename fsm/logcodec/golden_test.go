@@ -31,7 +31,7 @@ func fill(v reflect.Value, n *uint64) {
 		for declared, field := range v.Fields() {
 			if v.Type() == reflect.TypeFor[fsm.RegisterNode]() && declared.Name == "Group" || declared.Name == "Recopy" || declared.Name == "Protected" ||
 				declared.Name == "Park" || declared.Name == "Barriers" || declared.Name == "Checkpoints" || declared.Name == "CheckpointEveryMS" ||
-				v.Type() == reflect.TypeFor[fsm.BarrierReport]() && (declared.Name == "Name" || declared.Name == "Values") ||
+				v.Type() == reflect.TypeFor[fsm.BarrierReport]() && (declared.Name == "Name" || declared.Name == "Values" || declared.Name == "ServerRuns") ||
 				declared.Name == "WarmUpMS" || declared.Name == "Resizable" || declared.Name == "Receipts" || declared.Name == "FailsafeMS" {
 				continue
 			}

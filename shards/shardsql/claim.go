@@ -63,6 +63,11 @@ func (c *claim) complete(ctx context.Context, l *link) error {
 		if locked, err := claimer.Claim(ctx); err != nil || len(locked) > 0 {
 			return locked, err
 		}
+		run, err := claimer.ServerRun(ctx)
+		if err != nil {
+			return nil, err
+		}
+		c.shard.NoteServerRun(run.ID)
 		return nil, c.prepareHolds(ctx, l, claimer)
 	})
 	if err != nil {

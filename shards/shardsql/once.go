@@ -3,6 +3,7 @@ package shardsql
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"sync/atomic"
 
@@ -16,6 +17,9 @@ import (
 // records the group and the barrier's name in the same transaction. If the database has that record, Once returns nil without calling fn.
 // The record outlives the cluster's memory of the barrier, so a client that repeats a forgotten name is told that the barrier had
 // already ended, and gets no values.
+//
+// If the database has restarted or failed over since a shard began to work there, it may have lost commits that the arrivals describe.
+// Once then fails without calling fn, the barrier is canceled, and the shards start again.
 //
 // For a checkpoint, Once also refuses an action whose token is below one that has committed. The interval's checkpoints share one record.
 //
@@ -35,13 +39,23 @@ func (p *Pool[T]) Once(ctx context.Context, s *shards.Shard, b shards.Barrier, f
 	if c.mode.ReadOnly {
 		return fmt.Errorf("%w: Once writes a record, so it cannot be ReadOnly; read with Do", sqlfence.ErrOnceMisused)
 	}
+	var run sqlfence.ServerRun
+	var mayHaveLost bool
 	err := newCall(p.db, s, options).onConnection(ctx, func(ctx context.Context, owner *sqlfence.Owner, conn *sql.Conn) error {
-		return owner.PrepareRecords(ctx, conn)
+		if err := owner.PrepareRecords(ctx, conn); err != nil {
+			return err
+		}
+		return owner.WithClaimer(ctx, conn, func(claimer sqlfence.Claimer) (err error) {
+			if run, err = claimer.ServerRun(ctx); err == nil {
+				mayHaveLost, err = claimer.MayHaveLost(ctx, run, action.Arrivals)
+			}
+			return err
+		})
 	})
 	if err != nil {
 		return err
 	}
-	return p.transact(ctx, c, label{kind: "once", name: b.Name}, func(ctx context.Context, tx T) error {
+	err = p.transact(ctx, c, label{kind: "once", name: b.Name}, func(ctx context.Context, tx T) error {
 		record, err := recordAction(ctx, c.claim.owner.Load(), p.adapt(tx, nil), action)
 		if err == nil && record == sqlfence.RecordOfNamesake {
 			action.HasNamesake.Store(true)
@@ -49,13 +63,31 @@ func (p *Pool[T]) Once(ctx context.Context, s *shards.Shard, b shards.Barrier, f
 		if err != nil || record != sqlfence.RecordNew {
 			return err
 		}
+		if mayHaveLost {
+			return worker.ErrStoreRestarted
+		}
+		if err := c.claim.owner.Load().RequireRun(ctx, p.adapt(tx, nil), run, action.Name, isOfInterval(action)); err != nil {
+			return err
+		}
 		return fn(ctx, tx)
 	})
+	if !mayHaveLost || !errors.Is(err, worker.ErrStoreRestarted) {
+		return err
+	}
+	action.StoreRestarted.Store(true)
+	return errors.Join(err, newCall(p.db, s, options).onConnection(ctx, func(ctx context.Context, owner *sqlfence.Owner, conn *sql.Conn) error {
+		return owner.WithClaimer(ctx, conn, func(claimer sqlfence.Claimer) error { return claimer.NoteRefusal(ctx, run, action.Owners.Newest) })
+	}))
+}
+
+func isOfInterval(action *worker.Action) bool {
+	_, hasItsName := fsm.IntervalToken(action.Name)
+	return hasItsName && action.Checkpoint
 }
 
 func recordAction(ctx context.Context, owner *sqlfence.Owner, tx sqlfence.Tx, action *worker.Action) (sqlfence.Record, error) {
 	record := owner.RecordBarrier
-	if _, ofInterval := fsm.IntervalToken(action.Name); ofInterval && action.Checkpoint {
+	if isOfInterval(action) {
 		record = owner.RecordInterval
 	}
 	result, err := record(ctx, tx, action.Name, action.Instance, action.Attempt)

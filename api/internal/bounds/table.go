@@ -76,6 +76,7 @@ func limits() map[string]Limit {
 		TaskResult.sources Heartbeat.crews ReconciliationResult.differences ReconciliationResult.updates`)
 	set(Limit{Count: longList}, `GoodbyeRequest.stopped PairList.pairs BarrierReport.pairs BarrierReport.except`)
 	set(Limit{Bytes: fsm.MaxArrivalValue, Count: fsm.MaxBarrierShards}, `BarrierReport.values`)
+	set(Limit{Bytes: fsm.MaxServerRuns, Count: fsm.MaxBarrierShards}, `BarrierReport.server_runs`)
 	set(Limit{Count: 8}, `Traffic.unreached`)
 	return table
 }

@@ -83,7 +83,7 @@ func fromBarrierReport(r fsm.BarrierReport) *weirv1.BarrierReport {
 	out := &weirv1.BarrierReport{
 		Key: fromKey(r.Key), What: weirv1.BarrierSaid(r.What), Pairs: mapSlice(r.Pairs, fromPair), All: r.All, SetHash: r.SetHash,
 		Except:     mapSlice(r.Except, func(id fsm.DispatcherID) uint64 { return uint64(id) }),
-		Permission: r.Permission, Earlier: FromPosition(r.Earlier), Name: r.Name, Values: r.Values,
+		Permission: r.Permission, Earlier: FromPosition(r.Earlier), Name: r.Name, Values: r.Values, ServerRuns: r.ServerRuns,
 	}
 	if r.What == fsm.BarrierReportWaiting {
 		out.Spec, out.Traces = FromSpec(&r.Spec), mapSlice(r.Spec.Traces, fromTrace)
@@ -96,11 +96,14 @@ func toBarrierReport(r *weirv1.BarrierReport) (fsm.BarrierReport, error) {
 	if err != nil {
 		return fsm.BarrierReport{}, err
 	}
-	if r.GetWhat() <= weirv1.BarrierSaid_BARRIER_SAID_UNSPECIFIED || r.GetWhat() > weirv1.BarrierSaid_BARRIER_SAID_ALREADY_COMMITTED {
+	if r.GetWhat() <= weirv1.BarrierSaid_BARRIER_SAID_UNSPECIFIED || r.GetWhat() > weirv1.BarrierSaid_BARRIER_SAID_STORE_RESTARTED {
 		return fsm.BarrierReport{}, fmt.Errorf("unknown barrier report kind %d", r.GetWhat())
 	}
 	if values := len(r.GetValues()); values > 0 && values != len(r.GetPairs()) {
 		return fsm.BarrierReport{}, fmt.Errorf("a barrier report has %d values for %d pairs", values, len(r.GetPairs()))
+	}
+	if runs := len(r.GetServerRuns()); runs > 0 && runs != len(r.GetPairs()) {
+		return fsm.BarrierReport{}, fmt.Errorf("a barrier report has %d lists of server runs for %d pairs", runs, len(r.GetPairs()))
 	}
 	earlier, err := ToPosition(r.GetEarlier())
 	if err != nil {
@@ -111,7 +114,7 @@ func toBarrierReport(r *weirv1.BarrierReport) (fsm.BarrierReport, error) {
 	return fsm.BarrierReport{
 		Key: key, What: fsm.BarrierReportKind(r.GetWhat()), Pairs: mapSlice(r.GetPairs(), toPair), All: r.GetAll(), SetHash: r.GetSetHash(),
 		Except:     mapSlice(r.GetExcept(), func(id uint64) fsm.DispatcherID { return fsm.DispatcherID(id) }),
-		Permission: r.GetPermission(), Earlier: earlier, Spec: spec, Name: r.GetName(), Values: r.GetValues(),
+		Permission: r.GetPermission(), Earlier: earlier, Spec: spec, Name: r.GetName(), Values: r.GetValues(), ServerRuns: r.GetServerRuns(),
 	}, err
 }
 
@@ -119,7 +122,7 @@ func fromBarrierOrder(o fsm.BarrierOrder) *weirv1.BarrierOrder {
 	return &weirv1.BarrierOrder{
 		Key: fromKey(o.Key), Action: weirv1.BarrierAction(o.Action), Permission: o.Permission, Pairs: mapSlice(o.Pairs, fromPair),
 		All: o.All, SetHash: o.SetHash, Tables: mapSlice(o.Tables, fromTableRef), Spared: mapSlice(o.Spared, fromTableRef),
-		Traced: o.Traced, Moves: mapSlice(o.Moves, fromMove), Name: o.Name, Arrivals: mapSlice(o.Arrivals, FromArrival),
+		Traced: o.Traced, Moves: mapSlice(o.Moves, fromMove), Name: o.Name, Arrivals: mapSlice(o.Arrivals, fromOrderedArrival),
 		Checkpoint: o.Checkpoint, Token: uint64(o.Token), Watermark: int64(o.Watermark), NewestToken: uint64(o.Owners.Newest),
 		OwnerTokens: mapSlice(o.Owners.Tokens, func(token fsm.Epoch) uint64 { return uint64(token) }),
 	}
@@ -157,8 +160,15 @@ func FromArrival(a fsm.Arrival) *weirv1.Arrival {
 	return &weirv1.Arrival{Shard: a.Shard, Count: a.Count, Value: a.Value, Token: uint64(a.Epoch)}
 }
 
+// fromOrderedArrival adds what only the action needs.
+func fromOrderedArrival(a fsm.Arrival) *weirv1.Arrival {
+	out := FromArrival(a)
+	out.ServerRuns = a.ServerRuns
+	return out
+}
+
 func toArrival(a *weirv1.Arrival) fsm.Arrival {
-	return fsm.Arrival{Shard: a.GetShard(), Count: a.GetCount(), Value: a.GetValue(), Epoch: fsm.Epoch(a.GetToken())}
+	return fsm.Arrival{Shard: a.GetShard(), Count: a.GetCount(), Value: a.GetValue(), Epoch: fsm.Epoch(a.GetToken()), ServerRuns: a.GetServerRuns()}
 }
 
 func fromNotice(n fsm.BarrierNotice) *weirv1.BarrierOrder {

@@ -2,18 +2,22 @@
 
 import asyncio
 import os
+import signal
 import sqlite3
 import threading
 from concurrent.futures import ThreadPoolExecutor, wait
+from contextlib import closing, suppress
 
+import psycopg2
 import pytest
-from sql_fixtures import ASYNC_KINDS, database, engine_for
+from sql_fixtures import ASYNC_KINDS, Store, database, engine_for
 
 import weir
 import weir.django
 import weir.sql
 import weir.sqlalchemy
 from weir._shard import ownership_of, participant_of
+from weir._sql import server_run
 from weir._sql.block import Block
 from weir.testing import eventually
 
@@ -249,3 +253,56 @@ def test_once_refuses_a_stale_checkpoint(store):
         with pytest.raises(weir.WeirError, match="FENCED"):
             commit(name, token)
     assert store.values() == [11, 21, 30]
+
+
+@pytest.mark.parametrize("store", ["psycopg2", "pymysql"], indirect=True)
+def test_once_refuses_arrivals_from_another_run_of_its_server(store, monkeypatch):
+    def once(name, token, runs):
+        barrier = attempt(shard, name)
+        barrier._record.server_runs, barrier._record.newest_token = ((token, runs),), 5
+        store.db.once(shard, barrier, lambda tx: tx.execute(store.insert(ord(name))))
+
+    shard = store.shard(1)
+    store.write(shard, 0)
+    [run] = participant_of(shard).server_runs
+    earlier, unrelated = run[:6] + "x" * 10, "x" * 16
+    once("a", 1, unrelated + run)
+    once("a", 1, earlier)  # it has committed already
+    for token in (1, 5):
+        with pytest.raises(weir.BarrierCanceled, match="restarted"):
+            once("b", token, run + earlier)
+    once("c", 6, earlier)  # this owner has started after the refusal, so that is another database
+    monkeypatch.setattr(server_run, "read", lambda _: server_run.ServerRun(run, "a run that has just ended"))
+    with pytest.raises(weir.WeirError, match="during the action"):
+        once("d", 1, run)
+    assert store.values() == [0, ord("a"), ord("c")]
+
+
+@pytest.mark.parametrize("kind", ["barrier", "checkpoint"])
+def test_a_crash_before_the_action_cancels_it_and_restarts_the_shards(kind, weir_cluster, tmp_path, monkeypatch):
+    def handler(shard):
+        store.db.run(shard, lambda tx: None)
+        tokens.append(shard.token)
+        store.db.poll(shard, lambda tx: 0, 0.1)
+
+    def has_recovered():
+        with suppress(psycopg2.Error):
+            return store.plain(started) != before
+
+    def action(shard, barrier):
+        if len(tokens) == 1 and not has_recovered():
+            with closing(store.connect()) as victim:
+                os.kill(victim.get_backend_pid(), signal.SIGKILL)
+                eventually(has_recovered, timeout=60)
+        store.db.once(shard, barrier, lambda tx: tx.execute(store.insert(len(tokens))))
+
+    monkeypatch.setenv("POSTGRES_URL", os.environ["POSTGRES_TO_CRASH_URL"])
+    store, tokens, started = Store("psycopg2", tmp_path), [], "SELECT stats_reset FROM pg_stat_bgwriter"
+    before = store.plain(started)
+    _, client = start(weir_cluster, store, handler, **{f"on_{kind}": action})
+    request = getattr(client, f"request_{kind}")
+    with pytest.raises(weir.BarrierCanceled, match="restarted.*request it again"):
+        request("b", timeout=90)
+    assert store.values() == []
+    request("b", timeout=90)
+    assert store.values() == [2]

@@ -124,14 +124,19 @@ type recordStep struct {
 // record inserts a row, or else returns the meaning of the first step that changes it. It returns zero if none does.
 func (o *Owner) record(ctx context.Context, tx Tx, row string, instance, attempt int64, steps ...recordStep) (Record, error) {
 	more := values{"barrier": o.Dialect.literal(row), "instance": strconv.FormatInt(instance, 10), "attempt": strconv.FormatInt(attempt, 10)}
-	insert := barrierInsert + " ON CONFLICT DO NOTHING"
-	if o.Dialect == MySQL { // ON DUPLICATE KEY UPDATE counts an unchanged row if the client has set CLIENT_FOUND_ROWS
-		insert, more["ignore"] = barrierInsert, "IGNORE "
-	}
-	for _, step := range slices.Insert(steps, 0, recordStep{insert, RecordNew}) {
+	for _, step := range slices.Insert(steps, 0, recordStep{o.insertRecord(more), RecordNew}) {
 		if rows, err := tx.Exec(ctx, o.expand(step.statement, more)); err != nil || rows == 1 {
 			return step.means, err
 		}
 	}
 	return 0, nil
+}
+
+// insertRecord returns the statement that inserts a row unless it exists, and adds its variable to more.
+func (o *Owner) insertRecord(more values) string {
+	if o.Dialect == MySQL { // ON DUPLICATE KEY UPDATE counts an unchanged row if the client has set CLIENT_FOUND_ROWS
+		more["ignore"] = "IGNORE "
+		return barrierInsert
+	}
+	return barrierInsert + " ON CONFLICT DO NOTHING"
 }

@@ -188,3 +188,15 @@ WHERE r.group_name = ${group} AND r.cursor_name = ${records} AND r.last_sequence
 
 	eventsLowest = `SELECT coalesce(min(e.${column}), 0) FROM ${table} AS e WHERE e.${column} > 0`
 )
+
+// These statements identify the run of a server; see server_run.go.
+const (
+	postgresLineage = `SELECT system_identifier::text, ${run} FROM pg_control_system()`
+	mysqlLineage    = `SELECT DATABASE(), ${run}`
+
+	mysqlRun = `CONCAT_WS('/', @@server_id, @@hostname, @@port, (SELECT ROUND(UNIX_TIMESTAMP() - variable_value)
+  FROM /*M! information_schema.global_status */ /*!80000 performance_schema.global_status */
+  WHERE variable_name = 'Uptime'))`
+
+	inAnotherRun = ` AND ${run} <> ${started}`
+)

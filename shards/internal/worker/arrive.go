@@ -67,6 +67,8 @@ type Action struct {
 	Instance int64
 	// HasNamesake is set if the action was skipped, because one of those others has committed it.
 	HasNamesake atomic.Bool
+	// StoreRestarted is set with ErrStoreRestarted. The barrier is then canceled, whatever the action returns.
+	StoreRestarted atomic.Bool
 }
 
 // instanceOf needs more than the barrier's number, which begins again in a new or restored group. Tokens never do.
@@ -356,6 +358,9 @@ func (s *Shard) comeToRest(ctx context.Context, m *meeting, valueOf ValueFunc) (
 	if valueOf != nil {
 		value, err = valueOf(WithAction(ctx, &Action{}))
 	}
+	if len(s.serverRuns.joined()) > fsm.MaxServerRuns {
+		return "", advice.Errorf("BARRIER_UNSUPPORTED: the shard has used more than 256 databases").Next("give the group more shards")
+	}
 	return value, errors.Join(err, s.checkValue(value), ctx.Err())
 }
 
@@ -380,8 +385,8 @@ func (s *Shard) act(ctx context.Context, m *meeting, order *fsm.BarrierOrder) {
 		if ctx.Err() != nil { // a function must return when it is canceled, so even nil says nothing about its work
 			return
 		}
-		if err == nil {
-			s.arrival.barriers.reportWritten(m, order, action.HasNamesake.Load())
+		if err == nil || action.StoreRestarted.Load() {
+			s.arrival.barriers.reportWritten(m, order, action)
 			s.awaitBriefly(m.ended)
 			return
 		}

@@ -51,9 +51,10 @@ type meeting struct {
 
 // waiter is a shard that has arrived.
 type waiter struct {
-	value   string
-	counted bool
-	orders  chan *fsm.BarrierOrder // has a capacity of one
+	value      string
+	serverRuns string
+	counted    bool
+	orders     chan *fsm.BarrierOrder // has a capacity of one
 }
 
 // search is a request to open a barrier that shards have found in their streams.
@@ -200,7 +201,7 @@ func (b *barriers) end(m *meeting, canceled bool) {
 
 // addWaiter takes the incarnation's lock.
 func (b *barriers) addWaiter(m *meeting, s *Shard, value string) *waiter {
-	w := &waiter{value: value, orders: make(chan *fsm.BarrierOrder, 1)}
+	w := &waiter{value: value, serverRuns: s.serverRuns.joined(), orders: make(chan *fsm.BarrierOrder, 1)}
 	b.inc.Lock()
 	defer b.inc.Unlock()
 	if !m.isOpen() {
@@ -244,9 +245,11 @@ func (b *barriers) leave(pair session.Pair) {
 }
 
 // reportWritten takes the incarnation's lock.
-func (b *barriers) reportWritten(m *meeting, o *fsm.BarrierOrder, hasNamesake bool) {
+func (b *barriers) reportWritten(m *meeting, o *fsm.BarrierOrder, action *Action) {
 	what := fsm.BarrierReportWritten
-	switch {
+	switch hasNamesake := action.HasNamesake.Load(); {
+	case action.StoreRestarted.Load():
+		what = fsm.BarrierReportStoreRestarted
 	case hasNamesake && o.Token == 0: // a cluster below feature level 9 knows only this encoding
 		what = fsm.BarrierReportNotBegun
 	case hasNamesake:
@@ -340,8 +343,8 @@ func (m *meeting) report() fsm.BarrierReport {
 	bytes := 0
 	for pair, w := range m.waiters {
 		if !w.counted || m.uncounted == 0 {
-			r.Pairs, r.Values = append(r.Pairs, pair), append(r.Values, w.value)
-			bytes += len(w.value)
+			r.Pairs, r.Values, r.ServerRuns = append(r.Pairs, pair), append(r.Values, w.value), append(r.ServerRuns, w.serverRuns)
+			bytes += len(w.value) + len(w.serverRuns)
 		}
 		if len(r.Pairs) == min(max(m.uncounted, 1), maxArrivals) || bytes >= maxArrivalBytes {
 			break
@@ -365,8 +368,8 @@ func (s *search) report(name string, newest *meeting) fsm.BarrierReport {
 // isFull reports whether further arrivals may have been left for the next message.
 func isFull(r *fsm.BarrierReport) bool {
 	bytes := 0
-	for _, value := range r.Values {
-		bytes += len(value)
+	for i, value := range r.Values {
+		bytes += len(value) + len(r.ServerRunsOf(i))
 	}
 	return len(r.Pairs) == maxArrivals || bytes >= maxArrivalBytes
 }

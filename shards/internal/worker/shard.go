@@ -37,6 +37,7 @@ type Shard struct {
 	progress    progress
 	claims      sync.Map
 	claimed     atomic.Bool // see NoteClaim
+	serverRuns  serverRuns
 	grace       grace
 	stalls      stalls
 	lag         shardLag

@@ -91,6 +91,7 @@ class Action:
         # A server of release 0.7.0 names no owners. The action would shut nobody out, so the arrivals stand in.
         self._record.owners = frozenset(order.owner_tokens or arrived)
         self._record.newest_token = order.newest_token or max(arrived, default=0)
+        self._record.server_runs = tuple((a.token, a.server_runs) for a in order.arrivals)
         barrier = Barrier(name, tuple(Arrival(a.shard, a.count, a.value) for a in order.arrivals),
                           token=order.token, sequence=order.key.at.ts, watermark=order.watermark, _record=self._record)
 
@@ -120,8 +121,9 @@ class Action:
         self._publish(None)
         self._participant.signal.notify()
         meeting = self._meeting
-        if meeting and self._has_succeeded and call.error is None:
-            self._participant.barriers.report_written(meeting, self._order, self._record.has_namesake)
+        record = self._record
+        if meeting and (record.store_restarted or (self._has_succeeded and call.error is None)):
+            self._participant.barriers.report_written(meeting, self._order, record.has_namesake, record.store_restarted)
             self._meeting = None
             self._ownership.clear_stall(self._stall_source())
         elif meeting and self._may_run():

@@ -32,6 +32,7 @@ if TYPE_CHECKING:
     from weir._shard import Ownership
 
 MAX_NAME = 128
+MAX_SERVER_RUNS = 256
 # For how long a shard may be unable to open a barrier before that is a stall.
 BLOCKED_AFTER = 10.0
 # This reason is never reported. The shard was being stopped anyway.
@@ -97,6 +98,10 @@ class Record:
     is_checkpoint: bool = False
     is_of_interval: bool = False
     """The interval's checkpoints share one record, and their instances rise."""
+    server_runs: tuple[tuple[int, str], ...] = ()
+    """The token of each arrival, and the runs of the database servers in which that owner has worked."""
+    store_restarted: bool = False
+    """The action has refused to commit, so the barrier is canceled, whatever the function does with the exception."""
 
     def has_ended(self, token: int) -> bool:
         """Reports whether a token of one of the group's shards belongs to a former owner."""
@@ -136,6 +141,7 @@ class Participant:
         self.action: Barrier | None = None  # of the attempt that is running
         self.checkpoint_action: Barrier | None = None  # the same for a checkpoint, for which the shard does not wait
         self._handed_over: Meeting | None = None  # the latest checkpoint at which it has arrived
+        self.server_runs: set[str] = set()  # at which it has claimed; see _sql/server_run.py
         self.is_waiting = False  # for others, which suspends the progress deadline
         self._waited: tuple[float | None, float] = (None, 0.0)  # the time of a progress, and the waits since
         self._held_at: Meeting | None = None
@@ -307,7 +313,7 @@ class Participant:
         try:
             value = yield from self._come_to_rest(meeting, value_of)
             self._handed_over = meeting
-            self.barriers.arrive(meeting, self.pair, value)
+            self.barriers.arrive(meeting, self.pair, value, "".join(self.server_runs.copy()))
         finally:
             self.gate.open()
 
@@ -322,7 +328,7 @@ class Participant:
             raise
         self.meeting = meeting
         try:
-            self.barriers.arrive(meeting, self.pair, value)
+            self.barriers.arrive(meeting, self.pair, value, "".join(self.server_runs.copy()))
             with self._waiting():
                 while (meeting.is_open or self.action) and not self._stopping.is_set() and not self._ownership.loss():
                     yield None
@@ -350,6 +356,9 @@ class Participant:
             value = checked_value((yield from resolved(value_of())), self.barriers.max_value)
         finally:
             at_barrier.reset(previous)
+        if len(self.server_runs) > MAX_SERVER_RUNS:
+            raise WeirError("BARRIER_UNSUPPORTED", f"the shard has used more than {MAX_SERVER_RUNS} databases; give "
+                            "the group more shards")
         self._check()
         return value
 

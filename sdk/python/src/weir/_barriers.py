@@ -37,6 +37,7 @@ class Meeting:
         self.canceled = False
         self._is_requested = notice.action == pb.BARRIER_ACTION_ARRIVE
         self.values: dict[Pair, str] = {}  # of the shards that have arrived
+        self.server_runs: dict[Pair, str] = {}  # of the same shards
         self.uncounted: set[Pair] = set()  # those whose arrival the leader has not confirmed
         self.report_at = 0.0
         self.write: pb.BarrierOrder | None = None  # the latest permission to run the action
@@ -55,6 +56,8 @@ class Meeting:
         for pair in list(self.uncounted)[:MAX_ARRIVALS] or [next(iter(self.values))]:
             report.pairs.append(_message(pair))
             report.values.append(self.values[pair])
+            report.server_runs.append(self.server_runs[pair])
+            size += len(self.server_runs[pair])
             if (size := size + len(self.values[pair].encode())) >= MAX_ARRIVAL_BYTES:
                 break
         return report
@@ -170,13 +173,13 @@ class Barriers:
         for notify in self._shards.values():
             notify()
 
-    def arrive(self, meeting: Meeting, pair: Pair, value: str) -> None:
+    def arrive(self, meeting: Meeting, pair: Pair, value: str, server_runs: str = "") -> None:
         with self._lock:
             if not meeting.is_open or pair not in self._shards:
                 return
             if not meeting.values:
                 meeting.report_at = now() + GATHER_FOR
-            meeting.values[pair] = value
+            meeting.values[pair], meeting.server_runs[pair] = value, server_runs
             meeting.uncounted.add(pair)
             self._awaited.add(meeting)
             self._hurry(meeting)
@@ -187,9 +190,13 @@ class Barriers:
             meeting.report_at = 0.0
             self._wake()
 
-    def report_written(self, meeting: Meeting, order: pb.BarrierOrder, has_namesake: bool) -> None:
+    def report_written(
+        self, meeting: Meeting, order: pb.BarrierOrder, has_namesake: bool, store_restarted: bool = False,
+    ) -> None:
         what = pb.BARRIER_SAID_WRITTEN
-        if has_namesake:  # a cluster below feature level 9 issues no token, and knows only the second encoding
+        if store_restarted:
+            what = pb.BARRIER_SAID_STORE_RESTARTED
+        elif has_namesake:  # a cluster below feature level 9 issues no token, and knows only the second encoding
             what = pb.BARRIER_SAID_ALREADY_COMMITTED if order.token else pb.BARRIER_SAID_NOT_BEGUN
         with self._lock:
             meeting.written = pb.BarrierReport(

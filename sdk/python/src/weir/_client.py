@@ -46,6 +46,8 @@ def _result(barrier: pb.GroupBarrier) -> Barrier:
     """Returns only a completed barrier that has all its values."""
     if barrier.state != pb.GROUP_BARRIER_STATE_COMPLETED:
         begun = "; check whether its action, which had begun, has committed" if barrier.begun else ""
+        if barrier.cancel_code == "store_restarted":
+            begun = "; the shards open it again" if barrier.found_in_stream else "; request it again"
         raise BarrierCanceled.of(barrier.name, barrier.cancel_cause + begun, barrier.cancel_code)
     if barrier.arrivals_status != pb.ARRIVALS_STATUS_COMPLETE:
         remedy = ("its name was used earlier, and only a group's last few barriers keep theirs; "

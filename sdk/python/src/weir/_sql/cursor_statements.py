@@ -205,3 +205,14 @@ AND last_id <> ${attempt}
 CLOCK_POSTGRES = "SELECT floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint"
 CLOCK_MYSQL = "SELECT TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6)) DIV 1000"
 CLOCK_SQLITE = "SELECT CAST(round((julianday('now') - 2440587.5) * 86400000) AS INTEGER)"
+
+POSTGRES_LINEAGE = "SELECT system_identifier::text, ${run} FROM pg_control_system()"
+
+MYSQL_LINEAGE = "SELECT DATABASE(), ${run}"
+
+MYSQL_RUN = """\
+CONCAT_WS('/', @@server_id, @@hostname, @@port, (SELECT ROUND(UNIX_TIMESTAMP() - variable_value)
+  FROM /*M! information_schema.global_status */ /*!80000 performance_schema.global_status */
+  WHERE variable_name = 'Uptime'))"""
+
+IN_ANOTHER_RUN = " AND ${run} <> ${started}"

@@ -45,15 +45,18 @@ def has_record(link: Link, name: str) -> bool:
     return bool(link.query(sql.BARRIER_READ, barrier=link.literal(name)))
 
 
+def row_of(barrier: Barrier) -> str:
+    return INTERVAL_ROW if barrier._record.is_of_interval else barrier.name
+
+
 def record(link: Link, barrier: Barrier) -> bool:
     """Returns False if an earlier attempt has committed the record.
 
     It notes the attempt either way, because only the database can tell that two objects of one attempt lead to it.
     """
     facts = barrier._record
-    row = INTERVAL_ROW if facts.is_of_interval else barrier.name
-    values = {"barrier": link.literal(row), "instance": facts.instance, "attempt": barrier._attempt}
-    if not _insert(link, values):
+    values = {"barrier": link.literal(row_of(barrier)), "instance": facts.instance, "attempt": barrier._attempt}
+    if not insert(link, values):
         if link.execute(sql.BARRIER_MARK + " AND last_sequence = ${instance}", **values) == 1:
             return False
         if not (facts.is_of_interval and link.execute(sql.CHECKPOINT_RAISE, **values) == 1):
@@ -63,7 +66,7 @@ def record(link: Link, barrier: Barrier) -> bool:
     return True
 
 
-def _insert(link: Link, values: dict[str, Any]) -> bool:
+def insert(link: Link, values: dict[str, Any]) -> bool:
     # ON DUPLICATE KEY UPDATE counts an unchanged row if the client has set CLIENT_FOUND_ROWS, as the ORMs do.
     ignore, ending = ("IGNORE ", "") if isinstance(link, MySQL) else ("", " ON CONFLICT DO NOTHING")
     return link.execute(sql.BARRIER_INSERT + ending, ignore=ignore, **values) == 1
@@ -83,7 +86,7 @@ def _meet_other(link: Link, barrier: Barrier, values: dict[str, Any]) -> bool:
 def _raise_token(link: Link, barrier: Barrier) -> None:
     """The fence of the shards cannot refuse a stale action, because a canceled one may still run on a current owner."""
     values = {"barrier": link.literal(TOKEN_ROW), "instance": barrier.token, "attempt": barrier._attempt}
-    if not _insert(link, values) and link.execute(sql.CHECKPOINT_RAISE, **values) != 1:
+    if not insert(link, values) and link.execute(sql.CHECKPOINT_RAISE, **values) != 1:
         raise _stale()
 
 

@@ -28,16 +28,18 @@ INFLUENCE_TABLES: Influence
 INFLUENCE_UNSPECIFIED: Influence
 
 class Arrival(_message.Message):
-    __slots__ = ["count", "shard", "token", "value"]
+    __slots__ = ["count", "server_runs", "shard", "token", "value"]
     COUNT_FIELD_NUMBER: _ClassVar[int]
+    SERVER_RUNS_FIELD_NUMBER: _ClassVar[int]
     SHARD_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
     VALUE_FIELD_NUMBER: _ClassVar[int]
     count: int
+    server_runs: str
     shard: str
     token: int
     value: str
-    def __init__(self, shard: _Optional[str] = ..., count: _Optional[int] = ..., value: _Optional[str] = ..., token: _Optional[int] = ...) -> None: ...
+    def __init__(self, shard: _Optional[str] = ..., count: _Optional[int] = ..., value: _Optional[str] = ..., token: _Optional[int] = ..., server_runs: _Optional[str] = ...) -> None: ...
 
 class Barrier(_message.Message):
     __slots__ = ["at", "behind", "changefeed", "changefeed_id", "deadline_ms", "ended_at", "granted_at", "members", "missing", "missing_more", "not_begun", "notes", "opened_at", "opened_by", "opened_ms", "permission", "result", "run", "spec", "status", "stuck_at", "trigger_said", "unknown", "unpassed", "waits_for", "writer", "writer_epoch", "writer_incarnation", "writer_node", "written_at"]

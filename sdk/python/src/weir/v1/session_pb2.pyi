@@ -19,6 +19,7 @@ BARRIER_SAID_ALREADY_COMMITTED: BarrierSaid
 BARRIER_SAID_FOUND: BarrierSaid
 BARRIER_SAID_NOT_BEGUN: BarrierSaid
 BARRIER_SAID_PASSED: BarrierSaid
+BARRIER_SAID_STORE_RESTARTED: BarrierSaid
 BARRIER_SAID_UNKNOWN: BarrierSaid
 BARRIER_SAID_UNSPECIFIED: BarrierSaid
 BARRIER_SAID_WAITING: BarrierSaid
@@ -146,7 +147,7 @@ class BarrierOrder(_message.Message):
     def __init__(self, key: _Optional[_Union[BarrierKey, _Mapping]] = ..., action: _Optional[_Union[BarrierAction, str]] = ..., permission: _Optional[int] = ..., pairs: _Optional[_Iterable[_Union[Pair, _Mapping]]] = ..., all: bool = ..., set_hash: _Optional[int] = ..., tables: _Optional[_Iterable[_Union[_tables_pb2.TableRef, _Mapping]]] = ..., spared: _Optional[_Iterable[_Union[_tables_pb2.TableRef, _Mapping]]] = ..., traced: bool = ..., moves: _Optional[_Iterable[_Union[TableMove, _Mapping]]] = ..., name: _Optional[str] = ..., arrivals: _Optional[_Iterable[_Union[_barriers_pb2.Arrival, _Mapping]]] = ..., token: _Optional[int] = ..., watermark: _Optional[int] = ..., owner_tokens: _Optional[_Iterable[int]] = ..., newest_token: _Optional[int] = ..., checkpoint: bool = ...) -> None: ...
 
 class BarrierReport(_message.Message):
-    __slots__ = ["all", "earlier", "key", "name", "pairs", "permission", "set_hash", "spec", "traces", "values", "what"]
+    __slots__ = ["all", "earlier", "key", "name", "pairs", "permission", "server_runs", "set_hash", "spec", "traces", "values", "what"]
     ALL_FIELD_NUMBER: _ClassVar[int]
     EARLIER_FIELD_NUMBER: _ClassVar[int]
     EXCEPT_FIELD_NUMBER: _ClassVar[int]
@@ -154,6 +155,7 @@ class BarrierReport(_message.Message):
     NAME_FIELD_NUMBER: _ClassVar[int]
     PAIRS_FIELD_NUMBER: _ClassVar[int]
     PERMISSION_FIELD_NUMBER: _ClassVar[int]
+    SERVER_RUNS_FIELD_NUMBER: _ClassVar[int]
     SET_HASH_FIELD_NUMBER: _ClassVar[int]
     SPEC_FIELD_NUMBER: _ClassVar[int]
     TRACES_FIELD_NUMBER: _ClassVar[int]
@@ -165,12 +167,13 @@ class BarrierReport(_message.Message):
     name: str
     pairs: _containers.RepeatedCompositeFieldContainer[Pair]
     permission: int
+    server_runs: _containers.RepeatedScalarFieldContainer[str]
     set_hash: int
     spec: _barriers_pb2.BarrierSpec
     traces: _containers.RepeatedCompositeFieldContainer[TableTrace]
     values: _containers.RepeatedScalarFieldContainer[str]
     what: BarrierSaid
-    def __init__(self, key: _Optional[_Union[BarrierKey, _Mapping]] = ..., what: _Optional[_Union[BarrierSaid, str]] = ..., pairs: _Optional[_Iterable[_Union[Pair, _Mapping]]] = ..., all: bool = ..., set_hash: _Optional[int] = ..., permission: _Optional[int] = ..., earlier: _Optional[_Union[_common_pb2.Position, _Mapping]] = ..., spec: _Optional[_Union[_barriers_pb2.BarrierSpec, _Mapping]] = ..., traces: _Optional[_Iterable[_Union[TableTrace, _Mapping]]] = ..., name: _Optional[str] = ..., values: _Optional[_Iterable[str]] = ..., **kwargs) -> None: ...
+    def __init__(self, key: _Optional[_Union[BarrierKey, _Mapping]] = ..., what: _Optional[_Union[BarrierSaid, str]] = ..., pairs: _Optional[_Iterable[_Union[Pair, _Mapping]]] = ..., all: bool = ..., set_hash: _Optional[int] = ..., permission: _Optional[int] = ..., earlier: _Optional[_Union[_common_pb2.Position, _Mapping]] = ..., spec: _Optional[_Union[_barriers_pb2.BarrierSpec, _Mapping]] = ..., traces: _Optional[_Iterable[_Union[TableTrace, _Mapping]]] = ..., name: _Optional[str] = ..., values: _Optional[_Iterable[str]] = ..., server_runs: _Optional[_Iterable[str]] = ..., **kwargs) -> None: ...
 
 class BarrierReports(_message.Message):
     __slots__ = ["reports", "seq"]
