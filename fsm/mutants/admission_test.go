@@ -99,7 +99,7 @@ func admissionMutants() []mutant {
 			id: "holder-moved", rules: []string{"permission-lifetime", "B34", "invariant 11"},
 			breaks:   "the holder of a write permission is moved away",
 			file:     file,
-			old:      "if b, holds := s.permissionOf(row); holds {",
+			old:      "if b, holds := s.permissionOf(row); holds && !b.Checkpoint {",
 			new:      "if b, holds := s.permissionOf(row); holds && b.Key.At.TS == 0 {",
 			catchers: []catcher{test("TestField_B34"), test("TestHazard_PermissionLastsUntilItsHolderHasEnded")},
 		},

@@ -14,9 +14,9 @@ func groupBarrierMutants() []mutant {
 	return slices.Concat(
 		caughtBy("group_barrier", "invariant 19", []mutant{
 			{
-				id: "two-group-barriers", breaks: "a second barrier opens while shards wait at the first",
-				file: obstaclesFile, old: "if b, open := d.OpenGroupBarrier(group.ID); open {",
-				new: "if b, open := d.OpenGroupBarrier(group.ID); open && b.Begun() {",
+				id: "two-group-barriers", breaks: "a second barrier is accepted while shards wait at the first",
+				file: "fsm/group_barrier.go", old: "if isOpen && !s.yieldsToRequests(&other) {",
+				new: "if isOpen && other.Begun() {",
 			},
 			{
 				id: "group-barrier-repeated", breaks: "a repeated name runs the action again",
@@ -44,7 +44,7 @@ func groupBarrierMutants() []mutant {
 			},
 			{
 				id: "shards-continue-during-an-action", breaks: "a forced cancellation releases the shards before the action has stopped",
-				file: cancelFile, old: "b.heldBy(row) {", new: "b.heldBy(row) && !m.Force {",
+				file: cancelFile, old: "b.heldBy(row) && b.StopsShards() {", new: "b.heldBy(row) && !m.Force {",
 			},
 		}),
 		caughtBy("group_watermark", "invariant 20", []mutant{
