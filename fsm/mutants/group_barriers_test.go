@@ -20,7 +20,7 @@ func groupBarrierMutants() []mutant {
 			},
 			{
 				id: "group-barrier-repeated", breaks: "a repeated name runs the action again",
-				file: groupBarrierFile, old: "known && !hadNoEffect {", new: "known && !hadNoEffect && b.Status != BarrierEnded {",
+				file: groupBarrierFile, old: "known && !b.canBeRequestedAgain() {", new: "known && !b.canBeRequestedAgain() && b.Status != BarrierEnded {",
 			},
 			{
 				id: "shard-waits-for-ever", breaks: "the scheduler never balances a shard that has been at a barrier",
