@@ -33,7 +33,7 @@ func (k Keys) Buckets(total int) ([]int, error) {
 	}
 	if total < 1 || total%k.Count != 0 {
 		return nil, fmt.Errorf("BUCKETS_MISMATCH: %d buckets cannot be divided evenly among %d shards; "+
-			"resize the group to a count that divides the number of buckets", total, k.Count)
+			"the count must divide the number of buckets, so undo a resize by requesting the earlier count", total, k.Count)
 	}
 	buckets := make([]int, 0, total/k.Count)
 	for bucket := k.Number; bucket < total; bucket += k.Count {

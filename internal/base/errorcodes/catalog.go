@@ -648,7 +648,7 @@ var catalog = []section{
 		{
 			"BUCKETS_MISMATCH",
 			"A handler has asked for its buckets, but its shard is named, or has a count that does not divide their number.",
-			"[Resize](shards/resize.md) the group to a count that does. Never change the number of buckets.",
+			"[Undo the resize](shards/resize.md#what-happens), or create the group with a count that does. Never change the number of buckets.",
 		},
 		{
 			"SHARD_CURSOR_LOST",

@@ -44,7 +44,8 @@ class Keys:
             raise WeirError("BUCKETS_MISMATCH", "a named shard has no buckets; store its token under its name")
         if total < 1 or total % self.count:
             raise WeirError("BUCKETS_MISMATCH", f"{total} buckets cannot be divided evenly among {self.count} shards; "
-                            "resize the group to a count that divides the number of buckets")
+                            "the count must divide the number of buckets, so undo a resize by requesting the "
+                            "earlier count")
         return list(range(self.number, total, self.count))
 
     def __str__(self) -> str:
