@@ -36,7 +36,7 @@ const (
 	MaxBarrierShards = 10_000
 	// MaxBarrierTimeoutMS is the longest deadline that a client can choose.
 	MaxBarrierTimeoutMS = 24 * 3_600_000
-	// KeptGroupBarriers is the number of a group's barriers whose names and results are remembered.
+	// KeptGroupBarriers is the number of a group's barriers whose names and results are remembered. The interval's checkpoints count apart.
 	KeptGroupBarriers = 256
 	// KeptArrivals is the number of the newest of them that also keep their arrivals.
 	KeptArrivals = 4
@@ -92,9 +92,29 @@ func (d *data) OpenGroupBarrier(group ChangefeedID) (Barrier, bool) {
 
 // GroupBarriers yields a group's open barrier and its retained records, newest first.
 func (d *data) GroupBarriers(group *Changefeed) iter.Seq[Barrier] {
+	return d.groupBarriersFrom(group.BarrierKey(group.Chain.TS))
+}
+
+// groupBarriersFrom counts down to the first gap, since most callers need only the newest. See trimGroupBarriers for the gaps.
+func (d *data) groupBarriersFrom(newest BarrierKey) iter.Seq[Barrier] {
 	return func(yield func(Barrier) bool) {
-		for number := group.Chain.TS; ; number-- {
-			if b, found := d.GroupBarrier(group.BarrierKey(number)); !found || !yield(b) {
+		key := newest
+		for b, found := d.GroupBarrier(key); found; b, found = d.GroupBarrier(key) {
+			if !yield(b) {
+				return
+			}
+			key.At.TS--
+		}
+		var older []Barrier
+		d.endedBarriers.from(BarrierKey{Changefeed: key.Changefeed, Run: key.Run})(func(b Barrier) bool {
+			isOlder := b.OfGroup() && compareBarrierKeys(b.Key, key) < 0
+			if isOlder {
+				older = append(older, b)
+			}
+			return isOlder
+		})
+		for _, b := range slices.Backward(older) {
+			if !yield(b) {
 				return
 			}
 		}
@@ -263,13 +283,25 @@ func (s *State) endGroupBarrier(b Barrier, result BarrierResult, x entryContext)
 	s.releaseShards(b.Key.Changefeed)
 	b.Status, b.Result, b.EndedAt, b.EndedMS, b.Canceling = BarrierEnded, result, x.index, s.meta.TimeMS, false
 	s.endedBarriers.put(&s.hash, b)
-	if old := b.Key; old.At.TS > KeptArrivals {
-		old.At.TS -= KeptArrivals
-		s.dropArrivals(old)
-	}
-	if old := b.Key; old.At.TS > KeptGroupBarriers {
-		old.At.TS -= KeptGroupBarriers
-		s.evictGroupBarrier(old)
+	s.trimGroupBarriers(&b)
+}
+
+// trimGroupBarriers counts the interval's checkpoints apart from the other barriers. They would otherwise push out a client's values
+// within seconds, and its name within minutes, after which a retry would run the action again.
+func (s *State) trimGroupBarriers(ended *Barrier) {
+	later := 0
+	for b := range s.groupBarriersFrom(ended.Key) {
+		if b.OfInterval() != ended.OfInterval() {
+			continue
+		}
+		switch later {
+		case KeptArrivals:
+			s.dropArrivals(b.Key)
+		case KeptGroupBarriers:
+			s.evictGroupBarrier(b.Key)
+			return
+		}
+		later++
 	}
 }
 

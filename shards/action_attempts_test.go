@@ -3,12 +3,14 @@ package shards_test
 import (
 	"context"
 	"strconv"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/shardstest"
 )
@@ -33,5 +35,26 @@ func TestActionThatReturnsNilWhenItIsCanceledRunsAgain(t *testing.T) {
 			}
 		}
 		require.Equal(t, interrupted, <-attempts)
+	})
+}
+
+func TestTheIntervalsCheckpointsDoNotMakeAGroupForgetItsBarriers(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		cluster := shardstest.New(t)
+		var actions atomic.Int32
+		config := shards.Config{Group: "g", Count: 1, CheckpointEvery: time.Second}
+		config.OnBarrier = func(context.Context, *shards.Shard, shards.Barrier) error {
+			actions.Add(1)
+			return nil
+		}
+		cluster.Start(config, newCounters().handle)
+		for _, wait := range []time.Duration{3 * time.Second, (fsm.KeptGroupBarriers + 10) * time.Second} {
+			time.Sleep(wait)
+			b, err := cluster.Client().RequestBarrier(t.Context(), "g", "close-day")
+			require.NoError(t, err)
+			require.Len(t, b.GetArrivals(), 1)
+			require.EqualValues(t, 1, actions.Load())
+		}
 	})
 }
