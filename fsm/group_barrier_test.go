@@ -29,6 +29,9 @@ func groupBarrierLog(seed uint64, level uint32) []fsm.Entry {
 		case n < 4:
 			feed, _ := l.state.Group(group)
 			open, _ := l.state.OpenGroupBarrier(feed.ID)
+			if level >= fsm.Level9 { // also aim at an ended one, which the logs of level 8 reach by chance
+				open, _ = l.state.GroupBarrier(feed.BarrierKey(feed.Chain.TS))
+			}
 			l.do(&fsm.CancelBarrier{Group: group, Name: oneOf(r, name, open.Name, open.Name), Force: l.pick(2) == 0})
 		case n < 11:
 			l.reportShards(group, name)
