@@ -115,8 +115,9 @@ func TestEveryVerdictSurvivesTheWire(t *testing.T) {
 		fsm.GroupResized: codes.FailedPrecondition, fsm.GroupResizing: codes.FailedPrecondition, fsm.GroupProtected: codes.FailedPrecondition,
 		fsm.BarrierOpen: codes.FailedPrecondition, fsm.BarrierUnsupported: codes.FailedPrecondition, fsm.BarrierBegun: codes.FailedPrecondition,
 		fsm.BarrierCompleted: codes.FailedPrecondition, fsm.ShardFailing: codes.FailedPrecondition, fsm.ShardUnowned: codes.FailedPrecondition,
+		fsm.BarrierCanceled: codes.FailedPrecondition,
 		// These are never a command's verdict. If one is, it must be reported as an internal error.
-		fsm.ReportCounted: codes.Internal, fsm.ReportInert: codes.Internal, fsm.ReportStale: codes.Aborted, fsm.BarrierCanceled: codes.Internal,
+		fsm.ReportCounted: codes.Internal, fsm.ReportInert: codes.Internal, fsm.ReportStale: codes.Aborted,
 	}
 	for _, reason := range fsm.Reasons() {
 		if reason == fsm.Accepted {
@@ -150,7 +151,7 @@ func wantClass(r fsm.Reason) client.Class {
 	case fsm.Malformed:
 		return client.Invalid
 	case fsm.ReportCounted, fsm.ReportInert, fsm.BarrierPass, fsm.BarrierRetry, fsm.BarrierForget, fsm.BarrierUnwritten,
-		fsm.EarlierEventOpen, fsm.SpecMismatch, fsm.SetMismatch, fsm.BarrierCanceled:
+		fsm.EarlierEventOpen, fsm.SpecMismatch, fsm.SetMismatch:
 		return client.Fault
 	default:
 		return client.Rejected
