@@ -101,7 +101,7 @@ func (d *data) outageFor(group *Changefeed, kind *Barrier) Cancellation {
 		}
 	}
 	for row := range d.AbsentDispatchers(group.ID) {
-		if row.keepsFailing() {
+		if d.keepsFailing(row) {
 			return d.outageOf(CancelShardFailing, row)
 		}
 		if d.meta.TimeMS-max(row.PhaseMS, placeableMS) >= TakeoverMS && !d.awaitsStop(row) {
@@ -122,9 +122,10 @@ func (d *data) outageOf(code CancelCode, row Dispatcher) Cancellation {
 
 // keepsFailing reports whether a shard waits for a retry after repeated failures. During the retry it obstructs nothing, since its
 // error may have been fixed. If not, its next failure cancels the barrier.
-func (d *Dispatcher) keepsFailing() bool {
-	endedByFailure := d.Phase == Absent && d.PhaseMS == d.FailedMS
-	return endedByFailure && d.Failures >= ObstructingFailures
+// A policy without a limit on failures lets no number of them end anything.
+func (d *data) keepsFailing(row Dispatcher) bool {
+	endedByFailure := row.Phase == Absent && row.PhaseMS == row.FailedMS
+	return endedByFailure && row.Failures >= ObstructingFailures && d.meta.Policy.FailAfter != 0
 }
 
 // awaitsStop reports whether an absent shard waits for another to stop, which may take that shard's whole grace period.
@@ -150,7 +151,7 @@ func (s *State) cancelForOutage(b Barrier, x entryContext) {
 // cancelForFailure is called after a failure, because the retry may begin before the next tick.
 func (s *State) cancelForFailure(id DispatcherID, x entryContext) {
 	row, _ := s.Dispatcher(id)
-	if !s.avoidsHopelessBarriers() || !row.keepsFailing() {
+	if !s.avoidsHopelessBarriers() || !s.keepsFailing(row) {
 		return
 	}
 	if b, open := s.OpenGroupBarrier(ChangefeedID(s.feedOf(row))); open && b.yieldsToOutages() {
