@@ -25,8 +25,8 @@ func TestFinalReportResolvesAnAdditionWithUnknownOutcome(t *testing.T) {
 	}
 }
 
-// Otherwise the leader would keep up to maxAdditions of them for each worker that outlives many deploys.
-func TestTheStartsOfShardsAreNotRecorded(t *testing.T) {
+// A new handler has reported no number, so a minimum from before its start must not count for it.
+func TestAShardIsRecordedAsStartingAtZero(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		h.createGroup(2)
 		h.splitFeed("mysql://x")
@@ -39,9 +39,12 @@ func TestTheStartsOfShardsAreNotRecorded(t *testing.T) {
 			}
 			s.proposing(view, []fsm.PlacementReport{report})
 		}
-		require.NotEmpty(t, s.added)
+		var starts []fsm.Position
 		for _, a := range s.added {
-			require.NotEqual(t, group.ID, a.feed)
+			if a.feed == group.ID {
+				starts = append(starts, a.from)
+			}
 		}
+		require.Equal(t, []fsm.Position{{}, {}}, starts)
 	})
 }
