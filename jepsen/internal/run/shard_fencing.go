@@ -112,9 +112,6 @@ func (f *shardFencing) Prepare(ctx context.Context) error {
 	if _, err := f.store.db.ExecContext(ctx, shardSchema); err != nil {
 		return err
 	}
-	if _, err := f.store.db.ExecContext(ctx, "INSERT INTO offsets (key) SELECT generate_series(0, $1 - 1)", f.keys); err != nil {
-		return err
-	}
 	url += "&connect_timeout=2" // as the manual advises for networks that drop packets
 	file := f.path("database.url")
 	if err := errors.Join(os.WriteFile(file+".new", []byte(url), 0o600), os.Rename(file+".new", file)); err != nil {
