@@ -140,6 +140,7 @@ func TestAWarmUpContinuesWhenTheOldOwnerIsLost(t *testing.T) {
 		time.Sleep(time.Second)
 		a.CutLease()
 		require.Same(t, b, g.Owner("g", "0"))
+		synctest.Wait() // the shard runs, and its handler may not have noted that yet
 		require.Equal(t, 10*time.Second, g.between("b loads", "b works with b0"))
 	})
 }
