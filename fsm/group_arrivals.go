@@ -13,8 +13,9 @@ import (
 // reports with which shards arrive. answerPair has already checked that a report comes from the shard's current owner.
 
 const (
-	// MaxArrivalValue is the limit of a shard's value in bytes, and MaxArrivalValueAtLevel8 that below level 9.
-	MaxArrivalValue         = 4096
+	// MaxArrivalValue is the limit of a shard's value in bytes.
+	MaxArrivalValue = 4096
+	// MaxArrivalValueAtLevel8 is that limit below level 9.
 	MaxArrivalValueAtLevel8 = 256
 	// MaxArrivalBytes limits the sum of a barrier's values, which one order and one response carry.
 	MaxArrivalBytes = MaxBarrierShards * MaxArrivalValueAtLevel8

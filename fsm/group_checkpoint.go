@@ -19,8 +19,9 @@ import (
 // replaces one at which no shard has arrived yet.
 
 const (
-	// MinCheckpointEveryMS and MaxCheckpointEveryMS bound a group's interval.
+	// MinCheckpointEveryMS is a group's shortest interval.
 	MinCheckpointEveryMS = 1_000
+	// MaxCheckpointEveryMS is the longest interval.
 	MaxCheckpointEveryMS = 24 * 3_600_000
 	// intervalPrefix is followed by a token. The barrier's number would repeat after a restore, and in a new group of the same name.
 	intervalPrefix = "interval-"

@@ -196,7 +196,7 @@ func TestCheckpointsWaitForAWorkerWithTheirAction(t *testing.T) {
 		first := cluster.Start(config, counts.handle)
 		cluster.Start(shards.Config{Group: "g", Count: 4}, counts.handle)
 		time.Sleep(5 * time.Second)
-		first.Stop()
+		require.NoError(t, first.Stop())
 		counts.requireWorking(t)
 		_, err := cluster.Client().RequestCheckpoint(t.Context(), "g", "mine")
 		require.ErrorContains(t, err, "none of its live workers has it")

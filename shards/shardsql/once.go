@@ -39,19 +39,7 @@ func (p *Pool[T]) Once(ctx context.Context, s *shards.Shard, b shards.Barrier, f
 	if c.mode.ReadOnly {
 		return fmt.Errorf("%w: Once writes a record, so it cannot be ReadOnly; read with Do", sqlfence.ErrOnceMisused)
 	}
-	var run sqlfence.ServerRun
-	var mayHaveLost bool
-	err := newCall(p.db, s, options).onConnection(ctx, func(ctx context.Context, owner *sqlfence.Owner, conn *sql.Conn) error {
-		if err := owner.PrepareRecords(ctx, conn); err != nil {
-			return err
-		}
-		return owner.WithClaimer(ctx, conn, func(claimer sqlfence.Claimer) (err error) {
-			if run, err = claimer.ServerRun(ctx); err == nil {
-				mayHaveLost, err = claimer.MayHaveLost(ctx, run, action.Arrivals)
-			}
-			return err
-		})
-	})
+	run, mayHaveLost, err := prepareAction(ctx, newCall(p.db, s, options), action)
 	if err != nil {
 		return err
 	}
@@ -78,6 +66,22 @@ func (p *Pool[T]) Once(ctx context.Context, s *shards.Shard, b shards.Barrier, f
 	return errors.Join(err, newCall(p.db, s, options).onConnection(ctx, func(ctx context.Context, owner *sqlfence.Owner, conn *sql.Conn) error {
 		return owner.WithClaimer(ctx, conn, func(claimer sqlfence.Claimer) error { return claimer.NoteRefusal(ctx, run, action.Owners.Newest) })
 	}))
+}
+
+// prepareAction creates the table of records, and finds out whether this run of the server may lack the shards' commits.
+func prepareAction(ctx context.Context, c *call, action *worker.Action) (run sqlfence.ServerRun, mayHaveLost bool, err error) {
+	err = c.onConnection(ctx, func(ctx context.Context, owner *sqlfence.Owner, conn *sql.Conn) error {
+		if err := owner.PrepareRecords(ctx, conn); err != nil {
+			return err
+		}
+		return owner.WithClaimer(ctx, conn, func(claimer sqlfence.Claimer) (err error) {
+			if run, err = claimer.ServerRun(ctx); err == nil {
+				mayHaveLost, err = claimer.MayHaveLost(ctx, run, action.Arrivals)
+			}
+			return err
+		})
+	})
+	return run, mayHaveLost, err
 }
 
 func isOfInterval(action *worker.Action) bool {
