@@ -208,7 +208,7 @@ def test_the_watermark_is_the_lowest_number(weir_cluster, client):
 
 def test_invalid_names_and_values_are_refused(weir_cluster):
     shard = start(weir_cluster, idle).shards[0]
-    for name, value in (("", ""), (" b", ""), ("b\n", ""), ("é" * 65, ""), ("b", "é" * 129), ("b", "\ud800")):
+    for name, value in (("", ""), (" b", ""), ("b\n", ""), ("é" * 65, ""), ("b", "é" * 2049), ("b", "\ud800")):
         with pytest.raises(ValueError):
             shard.arrive(name, lambda: value)
     with pytest.raises(TypeError, match="is a function"):
