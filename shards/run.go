@@ -133,6 +133,9 @@ func newWorker(ctx context.Context, dialer *groupDialer, handler Handler) (*work
 	}
 	w.ReportsReady, w.ForbidDDL, w.Store, w.Lag = config.ReportsReady, config.ForbidDDL, config.Failsafe.store(), config.Lag.forWorker()
 	w.Resizable, w.Trace = config.Resizable, config.Trace.forWorker()
+	if source, inTest := config.Clock.(worker.TestClockSource); inTest {
+		w.TestClock = source.ForSchedules()
+	}
 	config.useBarriers(w)
 	var warmUpTimeout time.Duration
 	if config.WarmUp != nil {

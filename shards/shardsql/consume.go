@@ -47,6 +47,7 @@ func Consume(
 func (p *Pool[T]) Consume(
 	ctx context.Context, s *shards.Shard, name string, events Events, fn func(context.Context, T, *Cursor) error, options ...Option,
 ) error {
+	suggestLoopName(ctx, name)
 	if !cursorName.MatchString(name) {
 		return fmt.Errorf("%w: %q cannot name a cursor; use 1 to 64 letters, digits, dots, hyphens or underscores", errCursorMisused, name)
 	}

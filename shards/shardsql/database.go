@@ -23,6 +23,7 @@ type database struct {
 	detected  atomic.Uint32 // a sqlfence.Dialect, or 0
 	claims    *semaphore.Weighted
 	shares    *semaphore.Weighted // see headroom.go
+	jobs      share               // of schedules
 	// writer queues the shards at SQLite. It has one writer, and its busy handler polls, so shards that competed for the lock could
 	// starve each other.
 	writer *semaphore.Weighted

@@ -1,10 +1,12 @@
 package shardsql
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"runtime/debug"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -30,6 +32,8 @@ var errLoopEnded = errors.New("a loop has ended without an error before its cont
 // A loop that returns an error is called again after a growing pause, while the others continue. If it keeps failing, the shard is
 // reported as stalled with SHARD_TX_FAILING. Together instead stops all loops, and returns the error, if only a new start of the shard can
 // help: all loops keep failing, one panics or returns nil, or the error is [ErrCommitUnknown], [shards.Fatal] or the loss of the shard.
+//
+// Reports call a loop by the name from [Named], or else by that of its schedule or cursor, or else by its position, from 1.
 func Together(ctx context.Context, s *shards.Shard, loops ...func(context.Context) error) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
@@ -44,7 +48,7 @@ func Together(ctx context.Context, s *shards.Shard, loops ...func(context.Contex
 			defer stop()
 			defer func() {
 				if value := recover(); value != nil {
-					errs[i] = fmt.Errorf("loop %d has panicked: %v", l.number, value)
+					errs[i] = fmt.Errorf("loop %s has panicked: %v", l, value)
 					l.shard.Log().Error("a loop panicked", "shard", s.Name(), "panic", value, "stack", string(debug.Stack()))
 				}
 			}()
@@ -55,6 +59,25 @@ func Together(ctx context.Context, s *shards.Shard, loops ...func(context.Contex
 	return errors.Join(errs...)
 }
 
+// Named gives a loop of [Together] the name by which health and logs call it.
+func Named(name string, fn func(context.Context) error) func(context.Context) error {
+	return func(ctx context.Context) error {
+		if l, ok := ctx.Value(loopKey{}).(*loop); ok {
+			l.given.Store(&name)
+		}
+		return fn(ctx)
+	}
+}
+
+// suggestLoopName names the loop that ctx belongs to, if there is one, and unless the application has named it.
+func suggestLoopName(ctx context.Context, name string) {
+	if l, ok := ctx.Value(loopKey{}).(*loop); ok {
+		l.suggested.Store(&name)
+	}
+}
+
+type loopKey struct{}
+
 // loop restarts one function of Together.
 type loop struct {
 	shard   *worker.Shard
@@ -62,9 +85,18 @@ type loop struct {
 	fn      func(context.Context) error
 	working *atomic.Int64 // the shard's loops that are not reported
 
+	given, suggested atomic.Pointer[string]
+
 	// These belong to the timer of the recovery while fn runs.
 	failures streak.Streak
 	reported bool
+}
+
+func (l *loop) String() string {
+	if name := cmp.Or(l.given.Load(), l.suggested.Load()); name != nil {
+		return strconv.Quote(*name)
+	}
+	return strconv.Itoa(l.number)
 }
 
 func (l *loop) run(ctx context.Context) error {
@@ -107,17 +139,17 @@ func (l *loop) call(ctx context.Context, recovery time.Duration) error {
 			<-recovered
 		}
 	}()
-	return l.fn(ctx)
+	return l.fn(context.WithValue(ctx, loopKey{}, l))
 }
 
 func (l *loop) fail(err error) (othersWork bool) {
 	now := l.shard.Worker().Node.Elapsed()
 	l.failures.Add(1, now, now)
-	l.shard.Log().Warn("a loop has failed", "shard", l.shard.Work().Shard, "loop", l.number, "error", err)
+	l.shard.Log().Warn("a loop has failed", "shard", l.shard.Work().Shard, "loop", l.String(), "error", err)
 	if !l.failures.Reaches(2, failingAfter) {
 		return true
 	}
-	detail := fmt.Sprintf("loop %d has failed %d times in a row, most recently with this error: %v", l.number, l.failures.Count, err)
+	detail := fmt.Sprintf("loop %s has failed %d times in a row, most recently with this error: %v", l, l.failures.Count, err)
 	l.shard.SetStall(l, "SHARD_TX_FAILING", detail, l.failures.Since)
 	if !l.reported {
 		l.reported = true

@@ -33,6 +33,7 @@ import (
 	"github.com/weir-project/weir/internal/testing/memlog"
 	"github.com/weir-project/weir/leader"
 	"github.com/weir-project/weir/shards"
+	"github.com/weir-project/weir/shards/internal/worker"
 )
 
 const (
@@ -50,6 +51,8 @@ type Cluster struct {
 	leader   *leader.Leader
 	api      *client.Client
 	workers  map[fsm.NodeName]*Worker
+
+	schedules worker.TestClock
 }
 
 // New starts a cluster without groups.
@@ -73,7 +76,7 @@ func (c *Cluster) Client() *client.Client { return c.api }
 // To test the handover that precedes the exit, set a Process with an Exit function.
 func (c *Cluster) Config(config shards.Config) shards.Config {
 	config.Servers, config.Dial, config.TLS = []string{serverAddress}, c.dialAsWorker, shards.TLSFiles{}
-	config.Clock = c.clock
+	config.Clock = workerClock{c.clock, &c.schedules}
 	config.Lease = cmp.Or(config.Lease, defaultLease+config.MaxWrite)
 	if config.Logger == nil {
 		config.Logger = hclog.New(&hclog.LoggerOptions{Output: c.t.Output(), Level: hclog.Warn})

@@ -3,6 +3,7 @@ package worker
 import (
 	"context"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -57,11 +58,39 @@ type shardLag struct {
 	// Only WatchLag uses these. failingSince is when the first of the current run of failed measurements began.
 	failing      bool
 	failingSince time.Duration
+
+	mu   sync.Mutex
+	late map[any]time.Duration // see SetLate
 }
 
 func (l *shardLag) get() (ms uint64, known bool) {
 	stored := l.plusOneMS.Load()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, lag := range l.late {
+		stored = max(stored, uint64(lag.Milliseconds())+1)
+	}
 	return max(stored, 1) - 1, stored != 0
+}
+
+// SetLate reports a lag that needs no measurement by the application, such as that of a schedule, until ClearLate is called with the same
+// source. The source judges its own lag, and reports only one that is a problem: alerts compare the figure with the application's limit.
+func (s *Shard) SetLate(source any, lag time.Duration, detail string, since time.Duration) {
+	s.lag.mu.Lock()
+	if s.lag.late == nil {
+		s.lag.late = map[any]time.Duration{}
+	}
+	s.lag.late[source] = max(lag, 0)
+	s.lag.mu.Unlock()
+	s.SetStall(source, reasonLagging, detail, since)
+}
+
+// ClearLate withdraws a source's lag, if it has reported one.
+func (s *Shard) ClearLate(source any) {
+	s.lag.mu.Lock()
+	delete(s.lag.late, source)
+	s.lag.mu.Unlock()
+	s.ClearStall(source)
 }
 
 // WatchLag measures the lag of the worker's shards until ctx is done.

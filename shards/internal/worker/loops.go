@@ -22,10 +22,9 @@ func (s *Shard) Sleep(ctx context.Context, d time.Duration, wake <-chan struct{}
 	}
 	timer := s.worker.Timers.NewTimer(min(d, slice))
 	defer timer.Stop()
+	defer s.restartDeadlineIfAsleep() // the work that follows gets the whole deadline
 	for {
-		if s.progress.awakeLoops.Load() == 0 {
-			s.progress.last.Store(int64(s.worker.Node.Elapsed()))
-		}
+		s.restartDeadlineIfAsleep()
 		select {
 		case <-timer.C():
 		case <-wake:
@@ -38,4 +37,18 @@ func (s *Shard) Sleep(ctx context.Context, d time.Duration, wake <-chan struct{}
 		}
 		timer.Reset(min(d, slice))
 	}
+}
+
+func (s *Shard) restartDeadlineIfAsleep() {
+	if s.progress.awakeLoops.Load() == 0 {
+		s.progress.last.Store(int64(s.worker.Node.Elapsed()))
+	}
+}
+
+// Reopened returns nil unless a barrier holds back the shard's transactions. The result is closed when they may continue.
+func (s *Shard) Reopened() <-chan struct{} {
+	g := &s.arrival.gate
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.reopened
 }

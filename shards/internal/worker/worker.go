@@ -33,6 +33,8 @@ type Worker struct {
 	// ForbidDDL, Resizable and Trace are for package shardsql. Trace may be nil.
 	ForbidDDL, Resizable bool
 	Trace                Tracer
+	// TestClock is nil outside package shardstest.
+	TestClock *TestClock
 	// Store is nil unless the worker asks for failsafe mode.
 	Store *Store
 	// Admit is called before each handler. It may end the worker's context, and the handler is then not called.
