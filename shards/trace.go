@@ -12,7 +12,8 @@ type Tracer func(ctx context.Context, s *Shard, t Transaction) (_ context.Contex
 
 // Transaction says which call has begun a transaction.
 type Transaction struct {
-	// Kind is "do", "poll", "consume", "every" or "once".
+	// Kind is "do", "poll", "consume", "every" or "once". The steps of shardsql.Deliver are "take", "send" and "mark", although a
+	// send is no transaction.
 	Kind string
 	// Name is that of the cursor, the schedule or the barrier, and otherwise empty.
 	Name string

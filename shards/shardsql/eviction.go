@@ -44,7 +44,7 @@ func (e *eviction) age() time.Duration { return e.shard.Worker().Node.Elapsed() 
 
 // persist repeats the claim until nothing blocks it. It holds no connection while it waits.
 func (e *eviction) persist(ctx context.Context, l *link, owner *sqlfence.Owner, advance advanceFunc) error {
-	pause := backoff{timers: e.shard.Worker().Timers, limit: 500 * time.Millisecond}
+	pause := backoff{shard: e.shard, limit: 500 * time.Millisecond}
 	for deadline := e.age() + claimTimeout; ; {
 		blocker, err := e.try(ctx, l, owner, advance)
 		if blocker == "" && err == nil {

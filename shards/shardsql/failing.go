@@ -23,6 +23,8 @@ import (
 // A commit ends both. Without one, a report expires, because a handler that has stopped calling may simply have nothing to do. The streak
 // itself outlasts its report, so that a job that runs only now and then is reported too.
 
+const reasonFailing = "SHARD_TX_FAILING"
+
 const (
 	// The function must fail this often, and for this long, before health says so.
 	rollbacksReported, rollbacksReportedAfter = 5, 30 * time.Second
@@ -66,7 +68,7 @@ func (f *failedCalls) addRollback(began time.Duration, progress uint64, err erro
 	f.progress = f.shard.ReportedProgress()
 	if until := f.add(began); f.streak.Reaches(rollbacksReported, rollbacksReportedAfter) {
 		detail := fmt.Sprintf("a transaction has failed %d times in a row, most recently with this error: %v", f.streak.Count, err)
-		f.report("SHARD_TX_FAILING", detail, until)
+		f.report(reasonFailing, detail, until)
 	}
 }
 

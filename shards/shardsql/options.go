@@ -16,12 +16,13 @@ type settings struct {
 
 	isolation                           sql.IsolationLevel
 	retryFor, idleTimeout, pollInterval time.Duration
+	sendTimeout                         time.Duration
 	waker                               *Waker
 	noArrival                           bool
 }
 
 func newSettings(shard *worker.Shard, options []Option) settings {
-	s := settings{retryFor: 30 * time.Second, idleTimeout: shard.Worker().Lease + time.Second, pollInterval: time.Second}
+	s := settings{retryFor: 30 * time.Second, idleTimeout: shard.Worker().Lease + time.Second, pollInterval: time.Second, sendTimeout: 30 * time.Second}
 	for _, option := range options {
 		option(&s)
 	}
@@ -50,10 +51,14 @@ func RetryFor(d time.Duration) Option { return func(s *settings) { s.retryFor = 
 // server's setting. SQLite has no such timeout.
 func IdleTimeout(d time.Duration) Option { return func(s *settings) { s.idleTimeout = d } }
 
-// PollInterval sets the longest wait of [Poll] between transactions that find no work. The default is 1 s. Poll never waits for
-// more than a quarter of the worker's progress deadline.
+// PollInterval sets the longest wait of [Poll] between transactions that find no work. The default is 1 s. That wait does not count
+// against the worker's progress deadline.
 func PollInterval(d time.Duration) Option { return func(s *settings) { s.pollInterval = d } }
 
-// NoArrival keeps [Poll], [Consume] and [Every] from arriving at barriers, for a handler that reads [shards.Shard.Barriers] itself.
+// SendTimeout sets when the context of a send of [Deliver] ends. The default is 30 s. A send is reported as hanging after a third of that,
+// or after the worker's progress deadline if that is less.
+func SendTimeout(d time.Duration) Option { return func(s *settings) { s.sendTimeout = d } }
+
+// NoArrival keeps [Poll], [Deliver], [Consume] and [Every] from arriving at barriers, for a handler that reads [shards.Shard.Barriers] itself.
 // Their transactions still wait while the shard is at a barrier.
 func NoArrival() Option { return func(s *settings) { s.noArrival = true } }

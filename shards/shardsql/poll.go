@@ -20,11 +20,7 @@ type pacer interface {
 }
 
 func idleBackoff(shard *worker.Shard, options []Option) *backoff {
-	idle := &backoff{timers: shard.Worker().Timers, limit: newSettings(shard, options).pollInterval}
-	if deadline := shard.Worker().ProgressDeadline; deadline > 0 {
-		idle.limit = min(idle.limit, deadline/4) // the rest is for the transaction
-	}
-	return idle
+	return &backoff{shard: shard, limit: newSettings(shard, options).pollInterval}
 }
 
 // repeat calls step until ctx is canceled, and waits whenever step has found nothing. Between two steps, it arrives at barriers.

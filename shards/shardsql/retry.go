@@ -15,7 +15,7 @@ import (
 var errIdle = errors.New("SHARD_TX_IDLE")
 
 func (c *call) retry(try func() error) error {
-	pause := backoff{timers: c.shard.Worker().Timers, limit: time.Second}
+	pause := backoff{shard: c.shard, limit: time.Second}
 	var firstFailure time.Time
 	for failures := 0; ; failures++ {
 		c.last = attempt{}

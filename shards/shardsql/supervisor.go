@@ -124,7 +124,7 @@ func (s *supervisor) run(on *runners, work func() error) error {
 	if !s.inline {
 		return s.runDetached(on, work)
 	}
-	err := s.recovering(work)
+	err := recovering(s.shard, work)
 	if _, panicked := err.(*panicError); err == nil || panicked { //nolint:errorlint // recovering returns it unwrapped
 		return err
 	}
@@ -141,7 +141,7 @@ func (s *supervisor) runDetached(on *runners, work func() error) error {
 			return nil
 		}
 		defer func() { s.results <- result }()
-		err := s.recovering(work)
+		err := recovering(s.shard, work)
 		result = func() error { return err }
 	})
 	return (<-s.results)()
@@ -152,10 +152,10 @@ type panicError struct{ value any }
 
 func (p *panicError) Error() string { return fmt.Sprint("panic: ", p.value) }
 
-func (s *supervisor) recovering(work func() error) (err error) {
+func recovering(shard *worker.Shard, work func() error) (err error) {
 	defer func() {
 		if value := recover(); value != nil {
-			s.shard.Log().Error("a transaction's function panicked", "shard", s.shard.Work().Shard, "panic", value, "stack", string(debug.Stack()))
+			shard.Log().Error("a function of the handler panicked", "shard", shard.Work().Shard, "panic", value, "stack", string(debug.Stack()))
 			err = &panicError{value}
 		}
 	}()

@@ -100,7 +100,7 @@ func (l *loop) String() string {
 }
 
 func (l *loop) run(ctx context.Context) error {
-	pause, recovery := backoff{timers: l.shard.Worker().Timers, limit: maxLoopPause}, minRecovery
+	pause, recovery := backoff{shard: l.shard, limit: maxLoopPause}, minRecovery
 	defer l.forgetFailures()
 	for {
 		began := l.shard.Worker().Node.Elapsed()

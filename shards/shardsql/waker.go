@@ -7,7 +7,7 @@ import (
 	"github.com/weir-project/weir/shards"
 )
 
-// Waker ends the waits of [Poll] and [Consume]; see [WakeOn]. Share one among the shards of a process, and call it after new work has
+// Waker ends the waits of [Poll], [Deliver] and [Consume]; see [WakeOn]. Share one among the shards of a process, and call it after new work has
 // committed. A transaction then begins after that call, even if another was running. The zero value is ready, any goroutine may use
 // it, and it never waits for a shard.
 type Waker struct {
@@ -16,7 +16,8 @@ type Waker struct {
 	pollers map[uint64]map[uint64][]chan struct{}
 }
 
-// WakeOn makes [Poll] and [Consume] also look for work when w says so. [PollInterval] still applies, in case a signal is never sent.
+// WakeOn makes [Poll], [Deliver] and [Consume] also look for work when w says so. [PollInterval] still applies, in case a signal is never
+// sent. Deliver then waits for that long as soon as its outbox is empty.
 func WakeOn(w *Waker) Option { return func(s *settings) { s.waker = w } }
 
 // Wake wakes the shard that owns a hash, if that shard polls in this process. For a named shard, pass [shards.Hash] of its name.

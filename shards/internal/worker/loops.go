@@ -5,43 +5,42 @@ import (
 	"time"
 )
 
-// BeginLoop counts a loop of transactions as awake until end is called, except while it is in [Shard.Sleep].
+// BeginLoop counts a loop of transactions as awake until end is called, except after [Shard.BeginSleep].
 func (s *Shard) BeginLoop() (end func()) {
+	s.skipSleep()
 	s.progress.awakeLoops.Add(1)
 	return func() { s.progress.awakeLoops.Add(-1) }
 }
 
-// Sleep is a loop's wait until a known time. It ends early with ctx or wake. The progress deadline does not run while all of the shard's
-// loops sleep. A loop that is awake has to make progress itself, or a sleeping schedule would hide that a poll beside it is stuck.
-func (s *Shard) Sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) {
-	s.progress.awakeLoops.Add(-1)
-	defer s.progress.awakeLoops.Add(1)
-	slice := d
-	if deadline := s.worker.ProgressDeadline; deadline > 0 {
-		slice = max(deadline/4, time.Millisecond)
-	}
-	timer := s.worker.Timers.NewTimer(min(d, slice))
-	defer timer.Stop()
-	defer s.restartDeadlineIfAsleep() // the work that follows gets the whole deadline
-	for {
-		s.restartDeadlineIfAsleep()
-		select {
-		case <-timer.C():
-		case <-wake:
-			return
-		case <-ctx.Done():
-			return
-		}
-		if d -= slice; d <= 0 {
-			return
-		}
-		timer.Reset(min(d, slice))
+// BeginSleep counts a loop as asleep until end is called. The progress deadline does not run while all of the shard's loops sleep. A loop
+// that is awake has to make progress itself, or a sleeping schedule would hide that a poll beside it is stuck.
+func (s *Shard) BeginSleep() (end func()) {
+	p := &s.progress
+	p.sleepingLoops.Add(1)
+	p.awakeLoops.Add(-1)
+	return func() {
+		s.skipSleep()
+		p.awakeLoops.Add(1)
+		p.sleepingLoops.Add(-1)
 	}
 }
 
-func (s *Shard) restartDeadlineIfAsleep() {
-	if s.progress.awakeLoops.Load() == 0 {
-		s.progress.last.Store(int64(s.worker.Node.Elapsed()))
+// skipSleep restarts the progress deadline if the shard has loops, and all of them sleep.
+func (s *Shard) skipSleep() {
+	if p := &s.progress; s.worker.ProgressDeadline > 0 && p.sleepingLoops.Load() > 0 && p.awakeLoops.Load() == 0 {
+		p.last.Store(int64(s.worker.Node.Elapsed()))
+	}
+}
+
+// Sleep is a loop's wait until a known time. It ends early with ctx or wake.
+func (s *Shard) Sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) {
+	defer s.BeginSleep()()
+	timer := s.worker.Timers.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C():
+	case <-wake:
+	case <-ctx.Done():
 	}
 }
 

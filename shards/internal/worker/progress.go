@@ -27,7 +27,7 @@ type progress struct {
 	last    atomic.Int64 // maintained only if there is a deadline
 	reports atomic.Uint64
 
-	awakeLoops atomic.Int32 // see Shard.Sleep
+	awakeLoops, sleepingLoops atomic.Int32 // see Shard.BeginSleep
 	// waitBegan is set while the shard waits at a barrier.
 	waitBegan atomic.Pointer[time.Duration]
 
@@ -140,6 +140,7 @@ func (r *runner) reviewProgress() (wait time.Duration) {
 		r.ClearStall(&r.progress)
 		return 0
 	}
+	r.skipSleep()
 	waitBegan := r.progress.waitBegan.Load() // before the next read, since the wait ends by moving that time
 	last := time.Duration(r.progress.last.Load())
 	if waitBegan != nil {

@@ -15,7 +15,7 @@ class Transaction:
     """Describes a transaction for `Config.trace`. Read `items` and `idle` once it has ended."""
 
     kind: str
-    """Is "do", "poll", "consume", "every" or "once"."""
+    """Is "do", "poll", "consume", "every" or "once", or a step of `deliver`: "take", "send" or "mark"."""
     name: str = ""
     """The name of the cursor, the schedule or the barrier."""
     items: int = 0

@@ -2,7 +2,7 @@
 
 import asyncio
 import sys
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, asynccontextmanager
 from datetime import datetime, timedelta
 from functools import partial
@@ -19,6 +19,7 @@ from weir._sql.fenced import Fence
 from weir._sql.polling import Waker
 from weir._sql.schedule import Period
 
+E = TypeVar("E")
 H = TypeVar("H")
 T = TypeVar("T")
 
@@ -67,6 +68,17 @@ class AsyncFence(Generic[H]):
         """Repeats `run` until the shard is stopped. `function` returns its number of items, which count as load."""
         step = bridge.blocking(function)
         await self._call(partial(self._fence.poll, shard, step, interval, wake_on=wake_on, arrive=arrive))
+
+    async def deliver(
+        self, shard: Shard, take: Callable[[H], Awaitable[Iterable[E]]], send: Callable[[list[E]], Awaitable[None]],
+        mark: Callable[[H, list[E]], Awaitable[object]], interval: float = 1.0, *, send_timeout: float = 30.0,
+        wake_on: Waker | None = None, arrive: bool = True,
+    ) -> None:
+        """Empties an outbox; see `Database.deliver`. `send` is a task, which is cancelled after `send_timeout`."""
+        await self._call(partial(
+            self._fence.deliver, shard, bridge.blocking(take), bridge.blocking(send), bridge.blocking(mark), interval,
+            send_timeout=send_timeout, wake_on=wake_on, arrive=arrive,
+        ))
 
     async def consume(
         self, shard: Shard, name: str, function: Callable[[H, Cursor], Awaitable[object]], interval: float = 1.0,

@@ -9,6 +9,7 @@ from concurrent import futures
 from contextlib import contextmanager, suppress
 from typing import Any, TypeVar
 
+from weir._calls import thread_cleanups
 from weir._errors import WeirError, describe
 from weir._lease import now
 from weir._shard import Shard, ownership_of
@@ -69,6 +70,17 @@ class Waits:
             raise
         return attempt.result()
 
+    def start(self, function: Callable[[], None], timeout: float) -> Callable[[], None]:
+        """Calls a function in the background, and returns what cancels it. Neither that nor `timeout` ends a thread."""
+        def run() -> None:
+            function()
+            for cleanup in thread_cleanups:
+                with suppress(Exception):
+                    cleanup()
+
+        threading.Thread(target=contextvars.copy_context().run, args=[run], name="weir send", daemon=True).start()
+        return lambda: None
+
     def resolve(self, result: object) -> object:
         """Takes the result of a function that may be a coroutine function."""
         if inspect.iscoroutine(result):
@@ -98,6 +110,16 @@ class TaskWaits(Waits):
 
     def event(self) -> threading.Event:
         return _TaskEvent()
+
+    def start(self, function: Callable[[], None], timeout: float) -> Callable[[], None]:
+        task = asyncio.create_task(self._spawn(function))
+        timer = asyncio.get_running_loop().call_later(timeout, task.cancel)
+
+        def cancel() -> None:
+            timer.cancel()
+            task.cancel()
+
+        return cancel
 
     def resolve(self, result: object) -> object:
         return bridge.wait(result) if inspect.isawaitable(result) else result
