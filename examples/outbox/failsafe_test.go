@@ -30,7 +30,7 @@ func TestAFailedHandlerKeepsItsShardOnlyWithoutTheCluster(t *testing.T) {
 			}
 		}))
 		tokenAfterFailure := func() uint64 {
-			failures <- errors.New("the webhook is down")
+			failures <- errors.New("the database is down")
 			time.Sleep(5 * time.Second)
 			require.Len(t, tokens, 1)
 			return <-tokens

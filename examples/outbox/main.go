@@ -3,7 +3,6 @@ package main
 
 import (
 	"context"
-	"database/sql"
 	"log"
 	"os"
 	"os/signal"
@@ -23,10 +22,9 @@ func main() {
 	config := shards.Config{Group: "outbox", Count: 16, Resizable: true, Labels: labels(), Failsafe: shardsql.Failsafe(db, failsafeLimit())}
 	config.Lag = lag(openDatabase(ctx, shardpgx.Open)) // a pool of its own, which busy shards cannot exhaust
 	err := shards.Run(ctx, config, retryWithoutLease(func(ctx context.Context, s *shards.Shard) error {
-		// An error that Poll cannot retry fails only this shard, which starts again after a backoff.
-		return shardsql.Poll(ctx, db, s, func(ctx context.Context, tx *sql.Tx) (int, error) {
-			return relay(ctx, tx, s.Keys().Number, s.Keys().Count, s.CheckConfirmed)
-		}, shardsql.WakeOn(&waker), shardsql.PollInterval(pollEvery))
+		// Deliver retries a failed send. Any other error fails only this shard, which starts again after a backoff.
+		take := oldest(s.Keys().Number, s.Keys().Count)
+		return shardsql.Deliver(ctx, db, s, take, publish, remove, shardsql.WakeOn(&waker), shardsql.PollInterval(pollEvery))
 	}))
 	if err != nil {
 		log.Fatal(err)

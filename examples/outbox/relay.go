@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"database/sql"
+	"encoding/json"
 	"fmt"
 	"log"
 	"net/http"
@@ -14,14 +15,18 @@ import (
 const (
 	batchSize = 100
 	pollEvery = 200 * time.Millisecond
-	// publishTimeout is below half of the stop grace, so that a batch that is under way during a move can still commit.
-	publishTimeout = 4 * time.Second
 )
 
-// takeBatch deletes events instead of remembering the last id, because a transaction with a lower id can commit later.
-const takeBatch = `WITH batch AS (
-	DELETE FROM outbox WHERE id IN (SELECT id FROM outbox WHERE hash % $2 = $1 ORDER BY id LIMIT $3) RETURNING id, key, payload
-) SELECT count(*), jsonb_agg(batch ORDER BY id) FROM batch`
+// takeBatch does not remember the last id, because a transaction with a lower id can commit later.
+const takeBatch = `SELECT coalesce(jsonb_agg(batch ORDER BY id), '[]') FROM (
+	SELECT id, key, payload FROM outbox WHERE hash % $2 = $1 ORDER BY id LIMIT $3
+) batch`
+
+type event struct {
+	ID      int64           `json:"id"`
+	Key     string          `json:"key"`
+	Payload json.RawMessage `json:"payload"`
+}
 
 // openDatabase exits the process if the outbox cannot be read.
 func openDatabase(ctx context.Context, open func(url string) (*sql.DB, error)) *sql.DB {
@@ -39,22 +44,34 @@ func openDatabase(ctx context.Context, open func(url string) (*sql.DB, error)) *
 	return db
 }
 
-// relay publishes the oldest events of a shard, if allow succeeds. They leave the outbox only when tx commits.
-func relay(ctx context.Context, tx *sql.Tx, shard, count int, allow func() error) (sent int, err error) {
-	var events []byte
-	if err := tx.QueryRowContext(ctx, takeBatch, shard, count, batchSize).Scan(&sent, &events); err != nil || sent == 0 {
-		return 0, err
+// oldest returns the function that reads a shard's next batch.
+func oldest(shard, count int) func(context.Context, *sql.Tx) ([]event, error) {
+	return func(ctx context.Context, tx *sql.Tx) (events []event, err error) {
+		var array []byte
+		if err := tx.QueryRowContext(ctx, takeBatch, shard, count, batchSize).Scan(&array); err != nil {
+			return nil, err
+		}
+		err = json.Unmarshal(array, &events)
+		return events, err
 	}
-	if err := allow(); err != nil {
-		return 0, err
+}
+
+// remove deletes events that have been published.
+func remove(ctx context.Context, tx *sql.Tx, events []event) error {
+	var ids []int64
+	for _, e := range events {
+		ids = append(ids, e.ID)
 	}
-	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
-	defer cancel()
-	return sent, publish(ctx, events)
+	_, err := tx.ExecContext(ctx, "DELETE FROM outbox WHERE id = ANY($1)", ids)
+	return err
 }
 
 // publish posts a JSON array to WEBHOOK_URL, or prints it if that is not set.
-func publish(ctx context.Context, events []byte) error {
+func publish(ctx context.Context, batch []event) error {
+	events, err := json.Marshal(batch)
+	if err != nil {
+		return err
+	}
 	url := os.Getenv("WEBHOOK_URL")
 	if url == "" {
 		_, err := fmt.Printf("%s\n", events)

@@ -16,12 +16,12 @@ import psycopg2
 import weir
 import weir.sql
 
-TAKE_BATCH = """WITH batch AS (
-    DELETE FROM outbox WHERE id IN (SELECT id FROM outbox WHERE hash %% %s = %s ORDER BY id LIMIT 100)
-    RETURNING id, key, payload
-) SELECT count(*), jsonb_agg(batch ORDER BY id)::text FROM batch"""
+TAKE_BATCH = """SELECT id, jsonb_build_object('id', id, 'key', key, 'payload', payload)::text
+FROM outbox WHERE hash %% %s = %s ORDER BY id LIMIT 100"""
 OLDEST_EVENTS = """SELECT number, now() - min(created)
 FROM unnest(%s::int[], %s::int[]) AS shard(number, count) JOIN outbox ON hash %% count = number GROUP BY number"""
+
+Event = tuple[int, str]  # its id, and its JSON
 
 db = weir.sql.Database(lambda: psycopg2.connect(os.environ["DATABASE_URL"], connect_timeout=2, tcp_user_timeout=5000))
 waker = weir.sql.Waker()
@@ -60,26 +60,27 @@ def measure_lag(shards: Sequence[weir.Assignment]) -> dict[int, timedelta]:
         return dict(cursor.fetchall())
 
 
-def publish(events: str) -> None:
+def publish(batch: list[Event]) -> None:
+    events = f"[{', '.join(text for _, text in batch)}]"
     if url := os.environ.get("WEBHOOK_URL"):
         request = urllib.request.Request(url, events.encode(), {"Content-Type": "application/json"})
-        with urllib.request.urlopen(request, timeout=4) as response:
+        with urllib.request.urlopen(request, timeout=30) as response:
             if response.url != url:  # urllib has followed a redirect with an empty GET
                 raise RuntimeError(f"the webhook has redirected to {response.url}")
     else:
         print(events, flush=True)
 
 
-def handle(shard: weir.Shard) -> None:
-    def relay(cursor: Any) -> int:
-        cursor.execute(TAKE_BATCH, (shard.keys.count, shard.keys.number))
-        sent, events = cursor.fetchone()
-        if sent:
-            shard.check()
-            publish(events)
-        return int(sent)
+def remove(cursor: Any, batch: list[Event]) -> None:
+    cursor.execute("DELETE FROM outbox WHERE id = ANY(%s)", ([number for number, _ in batch],))
 
-    db.poll(shard, relay, interval=0.2, wake_on=waker)
+
+def handle(shard: weir.Shard) -> None:
+    def oldest(cursor: Any) -> list[Event]:
+        cursor.execute(TAKE_BATCH, (shard.keys.count, shard.keys.number))
+        return list(cursor.fetchall())
+
+    db.deliver(shard, oldest, publish, remove, interval=0.2, wake_on=waker)
 
 
 if __name__ == "__main__":
