@@ -21,12 +21,12 @@ type meaning struct {
 }
 
 const (
-	readsEvents = "poll|consume|loop"
+	readsEvents = "poll|deliver|consume|loop"
 	hasBarriers = "requests|stream"
 )
 
 var (
-	loops    = []string{"poll", "consume", "every", "loop"}
+	loops    = []string{"poll", "deliver", "consume", "every", "loop"}
 	notMySQL = []string{"mysql", "mariadb"}
 )
 
@@ -41,6 +41,7 @@ var vocabulary = []meaning{
 	{name: "named", share: 40, does: "each tenant has a named shard"},
 	{name: "many", share: 10, does: "there are 24 shards instead of 8"},
 	{name: "poll", share: 25, does: "Poll empties an outbox"},
+	{name: "deliver", share: 25, does: "Deliver empties an outbox, and a tenant hangs or is slow in its send"},
 	{name: "consume", share: 15, does: "Consume follows a table of events"},
 	{name: "every", share: 30, does: "Every runs a job each second"},
 	{name: "loop", share: 15, does: "a loop of the handler's own follows a log with Do, and decides when the shard arrives"},

@@ -32,7 +32,7 @@ func (r *run) faults(lasts time.Duration) map[string]operation {
 
 		"fail": r.afflict("fail", 4, true), "slow": r.afflict("slow", 4, true), "slow-commit": r.afflict("slow-commit", 2, true),
 		"hang": r.afflict("hang", 4, hasLag || hasDeadline), "hang-many": r.afflict("hang-many", 2, hasLag || hasDeadline),
-		"stuck": r.afflict("stuck", 4, hasLag || (hasDeadline && !r.program.Has("poll", "consume", "every"))),
+		"stuck": r.afflict("stuck", 4, hasLag || (hasDeadline && !r.program.Has("poll", "deliver", "consume", "every"))),
 
 		"kill": r.loseWorker("kill-agent", lasts), "pause": r.loseWorker("pause-agent", lasts), "isolate": r.loseWorker("isolate-agent", lasts),
 		"one-way": r.loseWorker("one-way-agent", lasts), "crash-loop": r.loseWorker("restart-storm", lasts),

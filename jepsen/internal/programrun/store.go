@@ -25,6 +25,7 @@ CREATE TABLE events (id BIGINT PRIMARY KEY, n BIGINT NOT NULL, k INT NOT NULL, m
 CREATE TABLE event_counter (only_row INT PRIMARY KEY, id BIGINT NOT NULL);
 INSERT INTO event_counter VALUES (1, 0);
 CREATE TABLE outbox (n BIGINT PRIMARY KEY, k INT NOT NULL);
+CREATE TABLE deliveries (n BIGINT PRIMARY KEY, k INT NOT NULL);
 CREATE TABLE offsets (k INT PRIMARY KEY, n BIGINT NOT NULL);
 CREATE TABLE handled (source VARCHAR(8), k INT, n BIGINT, start BIGINT);
 CREATE TABLE actions (n SERIAL, barrier VARCHAR(128), arrivals TEXT, is_checkpoint BOOLEAN, token BIGINT);
@@ -162,7 +163,8 @@ func (s *store) publish(ctx context.Context, events []event) error {
 		rows = append(rows, fmt.Sprintf("(%s, %d, %d, '%s')", id, e.Number, e.Key, e.Marker))
 	}
 	err = execute(ctx, tx, fmt.Sprintf("UPDATE event_counter SET id = %d", len(events)), "INSERT INTO events VALUES "+strings.Join(rows, ", "),
-		fmt.Sprintf("INSERT INTO outbox SELECT n, k FROM events WHERE n > %d AND marker = ''", stored))
+		fmt.Sprintf("INSERT INTO outbox SELECT n, k FROM events WHERE n > %d AND marker = ''", stored),
+		fmt.Sprintf("INSERT INTO deliveries SELECT n, k FROM events WHERE n > %d AND marker = ''", stored))
 	if err != nil {
 		return err
 	}

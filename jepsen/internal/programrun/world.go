@@ -124,7 +124,7 @@ func (r *run) produce(ctx context.Context) {
 
 // sources returns the program's loops that handle events. The first drives the watermark.
 func (r *run) sources() []string {
-	return slices.DeleteFunc([]string{"poll", "consume", "loop"}, func(name string) bool { return !r.program.Has(name) })
+	return slices.DeleteFunc([]string{"poll", "deliver", "consume", "loop"}, func(name string) bool { return !r.program.Has(name) })
 }
 
 // records needs the workers to have stopped.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"sync"
 	"time"
 
 	"github.com/weir-project/weir/jepsen/internal/sleep"
@@ -52,7 +53,7 @@ func (a *app) handle(ctx context.Context, s *shards.Shard) error {
 		o.options = append(o.options, shardsql.NoArrival())
 	}
 	var loops []func(context.Context) error
-	all := map[string]func(context.Context) error{"poll": o.poll, "consume": o.consume, "every": o.every, "loop": o.follow}
+	all := map[string]func(context.Context) error{"poll": o.poll, "deliver": o.deliver, "consume": o.consume, "every": o.every, "loop": o.follow}
 	for _, feature := range a.features {
 		if all[feature] != nil {
 			loops = append(loops, all[feature])
@@ -78,8 +79,8 @@ func (o *owner) failure() error {
 	return nil
 }
 
-// work stands for what a batch or a job does outside the store, such as calling a webhook.
-func (o *owner) work(ctx context.Context, tx *sql.Tx, usual time.Duration) error {
+// call stands for what a batch or a job does outside the store, such as calling a webhook.
+func (o *owner) call(ctx context.Context, usual time.Duration) error {
 	if o.suffers("slow") {
 		usual = 2500 * time.Millisecond
 	}
@@ -90,10 +91,18 @@ func (o *owner) work(ctx context.Context, tx *sql.Tx, usual time.Duration) error
 	if exists("flaky") && rand.IntN(50) == 0 {
 		return errTrouble
 	}
-	if o.suffers("slow-commit") {
+	return errors.Join(ctx.Err(), o.failure())
+}
+
+// work makes the call inside a transaction, unless a send has made it.
+func (o *owner) work(ctx context.Context, tx *sql.Tx, source string, usual time.Duration) (err error) {
+	if source != "deliver" {
+		err = o.call(ctx, usual)
+	}
+	if err == nil && o.suffers("slow-commit") {
 		return execute(ctx, tx, "INSERT INTO slow_commits VALUES (1)")
 	}
-	return errors.Join(ctx.Err(), o.failure())
+	return err
 }
 
 // read returns a source's next events. If there are none, the shard has reached the number that was the highest before it looked.
@@ -140,7 +149,7 @@ func (o *owner) record(ctx context.Context, tx *sql.Tx, source string, events []
 			return err
 		}
 	}
-	if err := o.work(ctx, tx, workTime); err != nil || !o.has("nested") {
+	if err := o.work(ctx, tx, source, workTime); err != nil || !o.has("nested") {
 		return err
 	}
 	return shardsql.Do(ctx, o.second, o.shard, func(ctx context.Context, tx *sql.Tx) error {
@@ -165,6 +174,38 @@ func (o *owner) poll(ctx context.Context) error {
 			return 0, err
 		}
 		return len(events), o.record(ctx, tx, "poll", events)
+	}, o.options...)
+}
+
+// deliver records only what it has sent, so an event that Weir marks without a successful send is missing from the records.
+func (o *owner) deliver(ctx context.Context) error {
+	var sent sync.Map
+	take := func(ctx context.Context, tx *sql.Tx) ([]event, error) {
+		return o.read(ctx, tx, "deliver", "SELECT n, n, k, '' FROM deliveries WHERE %s ORDER BY n LIMIT 100", o.mine)
+	}
+	send := func(ctx context.Context, events []event) error {
+		if err := o.call(ctx, workTime); err != nil {
+			return err
+		}
+		for i, e := range events {
+			if i > 0 && exists("flaky") {
+				return shardsql.PartlySent(i, errTrouble)
+			}
+			sent.Store(e, true)
+		}
+		return nil
+	}
+	return shardsql.Deliver(ctx, o.db, o.shard, take, send, func(ctx context.Context, tx *sql.Tx, events []event) error {
+		var delivered []event
+		for _, e := range events {
+			if err := execute(ctx, tx, "DELETE FROM deliveries WHERE n = %d", e.number); err != nil {
+				return err
+			}
+			if _, found := sent.Load(e); found {
+				delivered = append(delivered, e)
+			}
+		}
+		return o.record(ctx, tx, "deliver", delivered)
 	}, o.options...)
 }
 
@@ -201,7 +242,7 @@ func (o *owner) every(ctx context.Context) error {
 		if err := execute(ctx, tx, "INSERT INTO handled VALUES ('every', %d, %d, %d)", o.first, p.End.UnixMilli(), p.Start.UnixMilli()); err != nil {
 			return err
 		}
-		return o.work(ctx, tx, takes)
+		return o.work(ctx, tx, "every", takes)
 	}, o.options...)
 }
 

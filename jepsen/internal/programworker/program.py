@@ -24,6 +24,7 @@ import weir.sql
 
 NAME, SOCKETS, *FEATURES = sys.argv[1:]
 TASKS = "asyncio" in FEATURES
+LOOPS = ("poll", "deliver", "consume", "every", "loop")
 POLL_INTERVAL = 0.5
 WORK_TIME = 0.04
 
@@ -130,7 +131,7 @@ class Owner:
         if self.suffers("fail") or os.path.exists(f"broken-{NAME}"):
             raise RuntimeError("the harness makes this fail")
 
-    async def work(self, tx: Any, usual: float) -> None:
+    async def call(self, usual: float) -> None:
         await sleep(2.5 if self.suffers("slow") else usual)
         while self.suffers("hang") or self.suffers("hang-many"):
             if self.shard.stopping.is_set():
@@ -138,9 +139,13 @@ class Owner:
             await sleep(0.1)
         if os.path.exists("flaky") and random.random() < 0.02:
             raise RuntimeError("the harness makes this fail")
+        self.check()
+
+    async def work(self, tx: Any, source: str, usual: float) -> None:
+        if source != "deliver":
+            await self.call(usual)
         if self.suffers("slow-commit"):
             await result(tx.execute("INSERT INTO slow_commits VALUES (1)"))
-        self.check()
 
     async def read(self, tx: Any, source: str, query: str) -> list[Event]:
         advances = f"watermark-by-{source}" in FEATURES
@@ -157,7 +162,7 @@ class Owner:
             self.shard.advance(events[-1][1])
         for _, number, key, _ in events:
             await result(tx.execute(f"INSERT INTO handled VALUES ('{source}', {key}, {number}, 0)"))
-        await self.work(tx, WORK_TIME)
+        await self.work(tx, source, WORK_TIME)
 
         async def mirror(inner: Any) -> None:
             for _, number, _, _ in events:
@@ -177,6 +182,28 @@ class Owner:
 
         await result(db.poll(self.shard, finish(batch), POLL_INTERVAL, arrive=self.arrives))
 
+    async def deliver(self) -> None:
+        sent: set[Event] = set()
+
+        async def take(tx: Any) -> list[Event]:
+            return await self.read(
+                tx, "deliver", f"SELECT n, n, k, '' FROM deliveries WHERE {self.mine} ORDER BY n LIMIT 100")
+
+        async def send(events: list[Event]) -> None:
+            await self.call(WORK_TIME)
+            for accepted, event in enumerate(events):
+                if accepted and os.path.exists("flaky"):
+                    raise weir.sql.PartlySent(accepted)
+                sent.add(event)
+
+        async def mark(tx: Any, events: list[Event]) -> None:
+            for _, number, _, _ in events:
+                await result(tx.execute(f"DELETE FROM deliveries WHERE n = {number}"))
+            await self.record(tx, "deliver", [event for event in events if event in sent])
+
+        await result(db.deliver(
+            self.shard, finish(take), finish(send), finish(mark), POLL_INTERVAL, arrive=self.arrives))
+
     async def consume(self) -> None:
         async def batch(tx: Any, cursor: weir.sql.Cursor) -> None:
             due = f"{self.mine} AND id > {cursor.after.id} ORDER BY id LIMIT 100"
@@ -195,7 +222,7 @@ class Owner:
         async def job(tx: Any, period: weir.sql.Period) -> None:
             start, end = (round(at.timestamp() * 1000) for at in (period.start, period.end))
             await result(tx.execute(f"INSERT INTO handled VALUES ('every', {self.shard.name}, {end}, {start})"))
-            await self.work(tx, takes)
+            await self.work(tx, "every", takes)
 
         await result(db.every(
             self.shard, "job", finish(job), interval=interval, since=datetime.now(timezone.utc), arrive=self.arrives))
@@ -242,7 +269,7 @@ class Owner:
 async def handle(shard: weir.Shard) -> None:
     owner = Owner(shard)
     owner.check()
-    loops = [finish(getattr(owner, name)) for name in FEATURES if name in ("poll", "consume", "every", "loop")]
+    loops = [finish(getattr(owner, name)) for name in FEATURES if name in LOOPS]
     delay = 1 if "slow-start" in FEATURES else 0
     await sleep(delay)
     try:
