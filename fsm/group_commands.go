@@ -158,7 +158,7 @@ func (m *ChangeShards) apply(s *State, x entryContext) Verdict {
 		_, exists := s.TableNamed(group, "", name)
 		return exists
 	})
-	if v := s.roomForShards(len(added)); !v.OK() {
+	if v := s.RoomForShards(len(added)); !v.OK() {
 		return v
 	}
 	for _, t := range removed {

@@ -96,7 +96,7 @@ func (s *State) startReshard(rows []Dispatcher, a admissionArgs, x entryContext)
 	if !v.OK() {
 		return v
 	}
-	if v := s.roomForShards(len(numbers) - len(rows)); !v.OK() {
+	if v := s.RoomForShards(len(numbers) - len(rows)); !v.OK() {
 		return v
 	}
 	if v := s.roomForOperator(); !v.OK() {
@@ -155,12 +155,12 @@ func (d *data) checkSuccessors(group *Changefeed, rows []Dispatcher, count uint3
 	return numbers, accepted(Facts{})
 }
 
-// roomForShards lets a state that is above a lowered limit shrink.
-func (s *State) roomForShards(more int) Verdict {
+// RoomForShards checks that more shards fit into MaxDispatchers. It lets a state that is above a lowered limit shrink.
+func (d *data) RoomForShards(more int) Verdict {
 	if more <= 0 {
 		return accepted(Facts{})
 	}
-	return s.roomForDispatchers(more)
+	return d.roomForDispatchers(more)
 }
 
 func (d *data) keysOf(group *Changefeed, rows []Dispatcher) []ShardKeys {

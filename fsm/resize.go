@@ -129,7 +129,7 @@ func (s *State) beginResize(group *Changefeed, count uint32, x entryContext) Ver
 		}
 		left, made = left+len(step.Sources), made+len(numbers)
 	}
-	if v := s.roomForShards(made - left); !v.OK() {
+	if v := s.RoomForShards(made - left); !v.OK() {
 		return v
 	}
 	group.Resizing.Count, group.Resizing.Left, group.Resizing.ChangedMS = count, uint32(left), s.meta.TimeMS

@@ -170,7 +170,7 @@ func commonSentences() map[Reason]func(Facts) explanation {
 					next("use fewer shards in the team's groups, or have an administrator make this change or raise max_dispatchers")
 			case LimitShardsPerChange:
 				return says("this would make %d %s, and the limit is %d; nothing was changed", used, name, limit).
-					next("make a part of the change first, for example with: weir group add GROUP --file FILE")
+					next("check that the list is complete; if it is, drop some shards first with: weir group drop GROUP --file FILE")
 			case LimitShardsByWorker:
 				return says("this would make %d %s, and the limit is %d", used, name, limit).
 					next("use a certificate from: weir tls issue operator NAME --group GROUP")
@@ -515,6 +515,6 @@ const LimitTeamShards = "shards for one team (a quarter of max_dispatchers)"
 
 // These name the limits of the call SetShards in a verdict. The leader checks them.
 const (
-	LimitShardsPerChange = "shards added and dropped by one request"
+	LimitShardsPerChange = "shards dropped by one request"
 	LimitShardsByWorker  = "shards of a group that a worker's certificate adds to"
 )

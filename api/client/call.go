@@ -14,6 +14,7 @@ import (
 	"github.com/weir-project/weir/api/internal/conns"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
 	"github.com/weir-project/weir/internal/base/dialer"
 	"github.com/weir-project/weir/internal/rpc/commands"
@@ -61,6 +62,8 @@ func (c *Client) attemptTimeout(method string, req proto.Message) time.Duration 
 		return c.config.Try + time.Duration(r.GetWaitMs())*time.Millisecond
 	case *weirv1.TransferLeadershipRequest: // may have to reach the leader with Raft's heartbeats
 		return 2 * c.config.Try
+	case *weirv1.SetShardsRequest: // a long list may need several commands
+		return time.Duration(1+len(r.GetShards())/fsm.MaxShardsPerCommand) * c.config.Try
 	case *weirv1.CheckChangefeedRequest:
 		return agentWork
 	case *weirv1.DryRunRequest:

@@ -17,8 +17,8 @@ func DropUnlisted() SetShardsOption { return func(r *weirv1.SetShardsRequest) { 
 // DryRun returns the difference, and changes nothing.
 func DryRun() SetShardsOption { return func(r *weirv1.SetShardsRequest) { r.DryRun = true } }
 
-// SetShards atomically adds the listed shards that a group of named shards lacks. It removes none without [DropUnlisted]. The call is
-// idempotent. If other callers may add shards meanwhile, drop with [Client.SyncShards] instead.
+// SetShards adds the listed shards that a group of named shards lacks. It removes none without [DropUnlisted]. The call is idempotent,
+// and atomic up to a difference of 10,000 shards or 500 KiB. If other callers may add shards meanwhile, drop with [Client.SyncShards] instead.
 func (c *Client) SetShards(ctx context.Context, group string, shards []string, options ...SetShardsOption) (*weirv1.SetShardsResponse, error) {
 	return c.setShards(ctx, &weirv1.SetShardsRequest{Group: group, Shards: shards}, options)
 }

@@ -156,6 +156,8 @@ func (s *Server) checkMutation(m mutation) error {
 		limit = s.limits.Goodbye
 	case *weirv1.AdmitBatchRequest: // each item is a separate command
 		limit = maxReceive
+	case *weirv1.SetShardsRequest: // only the difference becomes commands
+		limit = maxReceive
 	case *weirv1.AdmitManyRequest: // each chunk is a separate command
 		if !m.GetAllOrNothing() {
 			limit = maxReceive

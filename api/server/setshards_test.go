@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -28,6 +30,29 @@ func (f *groupFixture) setShards(names []string, options ...client.SetShardsOpti
 	return fmt.Sprint(r.GetAdded(), r.GetDropped(), r.GetKeptUnlisted())
 }
 
+func tenantNames(count, width int) (names []string) {
+	for i := range count {
+		names = append(names, fmt.Sprintf("%0*d", width, i))
+	}
+	return names
+}
+
+func TestAWorkerAddsShardsUpToAShareOfTheCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := newRevocationCluster(t)
+		policy := c.Log.View().Meta().Policy
+		policy.MaxDispatchers = 110_000
+		c.Log.MustApply(t, &fsm.SetPolicy{Policy: policy})
+		c.Log.MustApply(t, &fsm.CreateGroup{Name: "g", Shards: []string{"000000"}})
+		groups := weirv1.NewGroupsClient(c.connAs(t, "g.worker", "s1"))
+		_, err := groups.SetShards(t.Context(), &weirv1.SetShardsRequest{Header: header("a"), Group: "g", Shards: tenantNames(11_001, 6)})
+		requireStatusReason(t, "LIMIT_REACHED", err)
+		r, err := groups.SetShards(t.Context(), &weirv1.SetShardsRequest{Header: header("b"), Group: "g", Shards: tenantNames(11_000, 6)})
+		require.NoError(t, err)
+		require.Len(t, r.GetAdded(), 10_999)
+	})
+}
+
 func TestSetShards(t *testing.T) {
 	for name, test := range map[string]func(*testing.T, *groupFixture){
 		"drops only on request": func(t *testing.T, f *groupFixture) {
@@ -44,17 +69,32 @@ func TestSetShards(t *testing.T) {
 			require.Equal(t, before, newest(f.Cluster))
 		},
 		"changes nothing if it is rejected": func(t *testing.T, f *groupFixture) {
-			var many []string
-			for i := range fsm.MaxShardsPerCommand - 1 {
-				many = append(many, fmt.Sprint("t", i))
-			}
-			for reason, names := range map[string][]string{"MALFORMED": {"c", " d"}, "LIMIT_REACHED": many} {
+			policy := f.Log.View().Meta().Policy
+			policy.MaxDispatchers = 15_000
+			f.Log.MustApply(t, &fsm.SetPolicy{Policy: policy})
+			for reason, names := range map[string][]string{"MALFORMED": append(tenantNames(12_000, 36), " d"), "LIMIT_REACHED": tenantNames(15_000, 36)} {
 				for _, options := range [][]client.SetShardsOption{{client.DropUnlisted()}, {client.DropUnlisted(), client.DryRun()}} {
 					_, err := f.client.SetShards(t.Context(), "g", names, options...)
 					require.Equal(t, reason, client.Reason(err))
 				}
 			}
 			require.Equal(t, []string{"a", "b"}, f.shardNames())
+		},
+		"takes a list and a difference that exceed one command": func(t *testing.T, f *groupFixture) {
+			names := tenantNames(21_000, 36)
+			r, err := f.client.SetShards(t.Context(), "g", names[1:], client.DropUnlisted())
+			require.NoError(t, err)
+			require.Equal(t, [][]string{names[1:], {"a", "b"}}, [][]string{r.GetAdded(), r.GetDropped()})
+			require.Equal(t, fmt.Sprint(names[:1], " [] []"), f.setShards(names, client.DropUnlisted()))
+
+			_, err = f.client.SetShards(t.Context(), "g", names[:10_500], client.DropUnlisted())
+			require.Equal(t, "LIMIT_REACHED", client.Reason(err))
+			require.ErrorContains(t, err, "check that the list is complete")
+			require.Equal(t, names, slices.Sorted(slices.Values(f.shardNames())))
+		},
+		"never advises to split a list": func(t *testing.T, f *groupFixture) {
+			_, err := f.client.SetShards(t.Context(), "g", tenantNames(200_001, 6), client.DropUnlisted())
+			require.ErrorContains(t, err, "several groups")
 		},
 		"keeps a shard that is newer than the list": func(t *testing.T, f *groupFixture) {
 			r, err := f.client.SyncShards(t.Context(), "g", func(context.Context) ([]string, error) {

@@ -1711,8 +1711,9 @@ type SetShardsRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Header *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	Group  string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
-	// Up to 100,000 names, as in ChangeShardsRequest.add. A repeated name counts once. If more than 10,000 shards would be added and
-	// dropped, the request is rejected with LIMIT_REACHED, and nothing changes.
+	// Up to 200,000 names, as in ChangeShardsRequest.add. A repeated name counts once. If more than 10,000 shards would be dropped, the
+	// request is rejected with LIMIT_REACHED, and nothing changes. A difference of more than 10,000 shards or 500 KiB is applied in
+	// parts, the additions first.
 	Shards []string `protobuf:"bytes,3,rep,name=shards,proto3" json:"shards,omitempty"`
 	// Stop and remove the shards that are not listed. Without this, no shard is removed.
 	AllowDrop bool `protobuf:"varint,4,opt,name=allow_drop,json=allowDrop,proto3" json:"allow_drop,omitempty"`

@@ -1,6 +1,7 @@
 package bounds
 
 import (
+	"cmp"
 	"fmt"
 
 	"google.golang.org/protobuf/encoding/protowire"
@@ -52,7 +53,8 @@ func (s *scan) field(f *field, content []byte, count *int32) error {
 	s.size.Values += values
 	repeated := f.desc.IsList() || f.desc.IsMap()
 	if repeated && int(*count) > limit.Count {
-		return tooLarge(int(*count), limit.Count, "%s has more than %d elements", name, limit.Count).Next("split the request")
+		return tooLarge(int(*count), limit.Count, "%s has more than %d elements", name, limit.Count).
+			Next("%s", cmp.Or(limit.Remedy, "split the request"))
 	}
 	if s.size.Values > s.maxValues {
 		return tooLarge(s.size.Values, s.maxValues, "the request has more than %d values", s.maxValues).Next("split it")

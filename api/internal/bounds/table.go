@@ -17,6 +17,8 @@ type Limit struct {
 	// Text marks a description that a node has written. It is truncated instead of rejected, because the report that it belongs to
 	// must arrive, and its secrets are removed.
 	Text bool
+	// Remedy is the advice for a list that is too long, if splitting it would change its meaning.
+	Remedy string
 }
 
 // The state machine has stricter rules for most fields, with better messages. These limits leave room for those rules to apply, and
@@ -69,7 +71,7 @@ func limits() map[string]Limit {
 	set(Limit{Bytes: keyBytes, Count: tableList}, `TableSpec.split_keys TableSpec.split_at`)
 	set(Limit{Bytes: nameBytes, Count: shardList}, `.shards ChangeShardsRequest.add ChangeShardsRequest.remove ChangeShardsRequest.park
 		PollTasksRequest.running .operators Heartbeat.progress Report.reports BarrierReports.reports`)
-	set(Limit{Bytes: nameBytes, Count: tableList}, `SetShardsRequest.shards`)
+	set(Limit{Bytes: nameBytes, Count: 2 * tableList, Remedy: "spread the shards over several groups"}, `SetShardsRequest.shards`)
 	set(Limit{Bytes: lineBytes, Count: tableList}, `.tables .exclude TablePatterns.include BarrierReport.traces BarrierSpec.drop BarrierSpec.add BarrierSpec.rename
 		Leftovers.replicas Leftovers.metadata SourceStatus.findings SourceTable.columns SourceTable.key_columns SourceTable.key_types
 		SourceTable.children TableVerification.differences TaskFailure.problems TaskResult.source_tables TaskResult.slots TaskResult.warnings

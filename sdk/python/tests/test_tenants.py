@@ -295,6 +295,14 @@ def test_shards_are_declared_and_a_handler_tells_a_move_from_a_removal(weir_clus
         assert causes.get(timeout=20) == ("acme", weir.StopCause.SHARD_REMOVED)
 
 
+def test_a_list_may_exceed_one_command(weir_cluster):
+    weir_cluster.command("group", "create", "g", "--named")
+    names = [f"{number:0128}" for number in range(5000)]
+    with weir.Client(weir_cluster.config("g")) as client:
+        client.sync_shards(lambda: names[1:], allow_drop=True)
+        assert client.set_shards(names, allow_drop=True, dry_run=True).added == names[:1]
+
+
 @pytest.mark.parametrize("awaited", [False, True])
 def test_a_slow_sync_restores_the_shard_of_a_tenant_who_has_returned(weir_cluster, awaited):
     weir_cluster.command("group", "create", "g", "--named")

@@ -22,6 +22,8 @@ from weir.v1.members_pb2 import ListMembersRequest, ListMembersResponse
 T = TypeVar("T")
 
 ATTEMPT_SECONDS = 2.0
+# An attempt gets another second for this many bytes of its request, such as a long list of shards.
+BYTES_PER_SECOND = 400_000
 # For how long a connection is kept although attempts time out, because a busy server may still finish its handshake.
 HANDSHAKE_SECONDS = 10.0
 # A load balancer chooses a server for each connection, so one that leads to a useless server is replaced sooner.
@@ -224,8 +226,9 @@ class Servers:
         response: T
         with self.channel(address) as channel:
             send = channel.unary_unary(f"/weir.v1.{method}", type(request).SerializeToString, decode)
+            timeout = ATTEMPT_SECONDS + request.ByteSize() // BYTES_PER_SECOND
             try:
-                response, call = send.with_call(request, ATTEMPT_SECONDS, self.metadata(address) + metadata)
+                response, call = send.with_call(request, timeout, self.metadata(address) + metadata)
             except grpc.RpcError as cause:
                 self.fail(address, cause)
         self.responded(address)
