@@ -149,12 +149,10 @@ func (bp *barrierPassage) tryWriteBarrier(hard, soft context.Context, p permissi
 			if bp.batch.barrier.event != nil {
 				defer bp.activity.alter(bp.node.elapsed())()
 			}
-			unfit, err := bp.hasLaterRows(ctx)
-			if err != nil || unfit {
+			return bp.unlessLaterRows(ctx, func(ctx context.Context) (err error) {
+				recorded, err = bp.sink.writer.WriteDDL(ctx, ddl, a.allow)
 				return err
-			}
-			recorded, err = bp.sink.writer.WriteDDL(ctx, ddl, a.allow)
-			return err
+			})
 		})
 		if c.result == resultDone {
 			bp.sink.failures = 0

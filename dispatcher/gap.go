@@ -70,12 +70,12 @@ type CopySource interface {
 	// Timeline returns the current timeline, or nil if the changefeed cannot follow a failover. It is called before the claim,
 	// and only if the writer is a [ReplicaWriter]. All readers of the placement get the result in [SourceSpec.Timeline].
 	Timeline(ctx context.Context, spec SourceSpec) (Timeline, error)
-	// NoteReadUpTo durably raises the changefeed's bound to ts. It and ReadUpTo serve the sync points of a sink without
-	// [SinkProperties.TracksCopies], which cannot store a [CopyProgress.ReadUpTo].
+	// NoteReadUpTo durably raises the changefeed's bound to ts, and waits for the sync point that is being written, if any. It and
+	// UnlessReadPast serve the sync points of a sink without [SinkProperties.TracksCopies], which cannot store a [CopyProgress.ReadUpTo].
 	NoteReadUpTo(ctx context.Context, spec SourceSpec, ts uint64) error
-	// ReadUpTo returns that bound. It holds only for one schedule of sync points, so if schedule is not that of the previous call,
-	// ReadUpTo first raises it to the end of the log.
-	ReadUpTo(ctx context.Context, spec SourceSpec, schedule string) (uint64, error)
+	// UnlessReadPast calls write, unless that bound is beyond ts. The bound holds only for one schedule of sync points, so if schedule is
+	// not that of the previous call, it is first raised to the end of the log. After an error, write has not been called.
+	UnlessReadPast(ctx context.Context, spec SourceSpec, schedule string, ts uint64, write func(context.Context)) error
 }
 
 // TableReader is a [Reader] that can reach its table at the source. Its methods may be called concurrently with Next.

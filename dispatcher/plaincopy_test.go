@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -28,6 +29,7 @@ type plainSink struct {
 	barriers   []string
 	syncPoints map[uint64]string // the value of row 1 of table a at each
 	onWrite    func(rowsInTable int) error
+	onSync     func()
 }
 
 type plainWriter struct {
@@ -76,6 +78,9 @@ func (w plainWriter) WriteDDL(ctx context.Context, ddl dispatcher.DDL, allow fun
 	if ddl.Statement != "" && (c.Kind == schema.KindUnsupported || c.Kind == schema.KindNothing) {
 		return w.RowsOnly.WriteDDL(ctx, ddl, allow)
 	}
+	if ddl.Key.Position.Stage == fsm.StageSyncPoint {
+		w.onSync()
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if ddl.Key.Position.Stage == fsm.StageSyncPoint {
@@ -104,7 +109,7 @@ func newPlainRig(t *testing.T, statements ...string) plainRig {
 	require.NoError(t, err)
 	sink := &plainSink{
 		rows: map[string]map[string]string{}, resume: map[string]fsm.Position{}, syncPoints: map[uint64]string{},
-		onWrite: func(int) error { return nil },
+		onWrite: func(int) error { return nil }, onSync: func() {},
 	}
 	r.Stop()
 	r.Generation = dispatcher.StartGeneration(t, r.generation, nil, source, sink)
@@ -247,6 +252,46 @@ func TestPlainSinkGetsNoSyncPointWithLaterRows(t *testing.T) {
 }
 
 // Release 0.7.0 gave a custom sink a wal2json anchor, although its URI named no plug-in.
+func TestPlainSinkGetsNoRowOfANewTableDuringASyncPoint(t *testing.T) {
+	t.Parallel()
+	const every = 1 << 16
+	r := newPlainRig(t, "DROP TABLE a", "CREATE TABLE a (id int PRIMARY KEY, v text)", "CREATE TABLE late (id int PRIMARY KEY, v text)",
+		"INSERT INTO late VALUES (1, 'newer')")
+	var isArmed atomic.Bool
+	writing, finish := make(chan struct{}), make(chan struct{})
+	r.plain.onSync = func() {
+		if isArmed.Swap(false) {
+			close(writing)
+			<-finish
+		}
+	}
+	endSyncPoint := sync.OnceFunc(func() { close(finish) })
+	defer endSyncPoint()
+	anchor, err := postgres.CreateTrackedSlot(t.Context(), r.uri, r.slot, postgres.Setup{}, nil)
+	require.NoError(t, err)
+	r.must(&fsm.CreateChangefeed{
+		Name: r.name, Source: r.uri, Sink: "plain:", SinkFenced: true, Start: anchor.Start, SyncPointEvery: every,
+		Tables: []fsm.TableSpec{{Schema: "public", Name: "a"}},
+	})
+	pad := func() { r.exec(fmt.Sprintf("SELECT pg_logical_emit_message(true, 'pad', repeat('x', %d))", 2*every)) }
+	pad()
+	r.requireEqual("a")
+	isArmed.Store(true)
+	pad()
+	<-writing
+
+	r.must(&fsm.AddTables{Changefeed: r.name, Start: r.now(), Tables: []fsm.TableSpec{{Schema: "public", Name: "late"}}})
+	until(t, "the copy waits for the sync point", func() bool {
+		r.plain.mu.Lock()
+		defer r.plain.mu.Unlock()
+		require.Empty(t, r.plain.rows["late"])
+		return len(r.query(r.source, `SELECT pid::text FROM pg_locks JOIN pg_stat_activity USING (pid)
+			WHERE NOT granted AND datname = current_database() AND query LIKE '%sync point of%'`)) > 0
+	})
+	endSyncPoint()
+	r.requireEqual("a", "late")
+}
+
 func TestPlainSinkKeepsItsWal2jsonAnchorUntilItIsMigrated(t *testing.T) {
 	t.Parallel()
 	r := newPlainRig(t, "INSERT INTO a (v) VALUES ('copied')")

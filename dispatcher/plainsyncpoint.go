@@ -1,6 +1,7 @@
 package dispatcher
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 )
@@ -35,13 +36,15 @@ func (s *sourceConn) noteLaterRows(ctx context.Context, b *Batch, page *CopyProg
 	return nil
 }
 
-// hasLaterRows reports whether a plain sink may have rows that are newer than the sync point at which all dispatchers are waiting.
-func (bp *barrierPassage) hasLaterRows(ctx context.Context) (bool, error) {
+// unlessLaterRows calls write, unless the barrier is a sync point and a plain sink may have newer rows. A table that has just been added
+// does not wait at the sync point, so the source holds back its first rows meanwhile.
+func (bp *barrierPassage) unlessLaterRows(ctx context.Context, write func(context.Context) error) error {
 	if bp.copy.plain == nil || bp.batch.barrier.event != nil {
-		return false, nil
+		return write(ctx)
 	}
 	work := bp.work
 	schedule := fmt.Sprintf("%d/%d/%d", work.Run, work.SyncPointEvery, work.SyncPointAfter.TS)
-	readUpTo, err := bp.copy.plain.ReadUpTo(ctx, bp.source.spec(), schedule)
-	return bp.batch.barrier.key.At.TS < readUpTo, err
+	var writeErr error
+	err := bp.copy.plain.UnlessReadPast(ctx, bp.source.spec(), schedule, bp.batch.barrier.key.At.TS, func(ctx context.Context) { writeErr = write(ctx) })
+	return cmp.Or(err, writeErr)
 }

@@ -77,8 +77,12 @@ func (trackingSource) TracksCopies(context.Context, SourceSpec) (bool, error) { 
 func (trackingSource) RequestSwap(context.Context, SourceSpec, []TableName) error { return nil }
 func (trackingSource) Timeline(context.Context, SourceSpec) (Timeline, error)     { return nil, nil }
 
-func (trackingSource) NoteReadUpTo(context.Context, SourceSpec, uint64) error       { return nil }
-func (trackingSource) ReadUpTo(context.Context, SourceSpec, string) (uint64, error) { return 0, nil }
+func (trackingSource) NoteReadUpTo(context.Context, SourceSpec, uint64) error { return nil }
+
+func (trackingSource) UnlessReadPast(ctx context.Context, _ SourceSpec, _ string, _ uint64, write func(context.Context)) error {
+	write(ctx)
+	return nil
+}
 
 func (s trackingSink) Open(ctx context.Context, spec SinkSpec) (SpanWriter, error) {
 	s.opened <- spec
