@@ -25,6 +25,10 @@ class UsedCursors:
         if name not in self._recorded:
             self._new.setdefault(name, origin)
 
+    def for_successor(self) -> str:
+        """Returns what the cluster would tell the next owner."""
+        return " ".join(f"{name}={origin}" for name, origin in {**self._new, **self._recorded}.items())
+
     def unrecorded(self) -> str:
         """Returns `Progress.cursors`, which is empty after a shard's first owner."""
         if not self._new:

@@ -112,7 +112,8 @@ class Placement:
         progress = Progress(
             rows=load, idle=not load and ownership.has_worked, stall_reason=stall.reason if stall else "",
             stall_detail=stall.detail if stall else "", cursors=ownership.cursors.unrecorded(),
-            notes=ownership.notes.for_heartbeat, shard_lag_ms=ownership.lag_ms, long_write=ownership.in_long_write(),
+            notes=ownership.notes.for_heartbeat, shard_lag_ms=ownership.reported_lag_ms(),
+            long_write=ownership.in_long_write(),
         )
         if progress == self.progress_sent:
             return

@@ -277,6 +277,7 @@ class Worker:
             resizable=self._config.resizable, trace=self._config.trace, arrival_value=self._config.arrival_value,
             has_action=self._config.on_barrier is not None, barrier_committed=self._config.barrier_committed,
             stop_grace=self._config.stop_grace,
+            schedule_clock=self._config._schedule_clock,
         )
         self._lapses += self._incarnation.lapses if self._incarnation else 0
         previous = self._pace()

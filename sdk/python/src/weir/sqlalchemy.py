@@ -7,6 +7,7 @@ from contextlib import (
 )
 from functools import partial
 from typing import TYPE_CHECKING, Any
+from weakref import WeakKeyDictionary
 
 from sqlalchemy.engine import Connection, Engine
 from sqlalchemy.exc import StatementError
@@ -22,6 +23,7 @@ from weir._sql.block import Block
 from weir._sql.fenced import Fence, Loan
 from weir._sql.orm import Binding, listen_to, roll_back_on_async_exit
 from weir._sql.reconnecting import Reconnecting
+from weir._sql.share import Share
 from weir._sql.subclass import replace
 from weir._sql.turns import Turns
 from weir._sql.waits import TaskWaits
@@ -30,6 +32,9 @@ if TYPE_CHECKING:  # the module needs greenlet, which a blocking engine does not
     from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine, AsyncSession
 
 __all__ = ["AsyncDatabase", "Database"]
+
+# By pool, because an application may create a Database for each shard.
+_shares_of_jobs: WeakKeyDictionary[object, Share] = WeakKeyDictionary()
 
 
 class Database(Fence[Connection]):
@@ -87,6 +92,9 @@ class Database(Fence[Connection]):
     def _joined(self, connection: Connection, block: Block) -> Iterator[Any]:
         with Binding(connection, block, self._explicit_commits).joined():
             yield connection
+
+    def _jobs(self) -> tuple[Share, float]:
+        return _shares_of_jobs.setdefault(self._engine.pool, Share()), _capacity(self._engine.pool)
 
     @contextmanager
     def _borrow(self, shard: Shard) -> Iterator[Loan[Connection]]:

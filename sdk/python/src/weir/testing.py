@@ -1,4 +1,4 @@
-"""A local cluster for tests. With the package installed, pytest has the fixture `weir_cluster`."""
+"""A local cluster and a fake shard for tests. With the package installed, pytest has the fixture `weir_cluster`."""
 
 import asyncio
 import contextlib
@@ -10,6 +10,7 @@ import subprocess
 import threading
 import time
 from collections.abc import Callable, Iterator
+from datetime import datetime
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -18,13 +19,15 @@ import pytest
 from weir._api import Servers
 from weir._config import Config
 from weir._errors import WeirError
+from weir._fake_shard import FakeShard
 from weir._fence_check import check_fence
 from weir._partition import Link
 from weir._runtime import running_loop
+from weir._sql.schedule_clock import ScheduleClock
 from weir._worker import Handler, Worker, hand_over, needs_loop, running_workers
 from weir.v1 import nodes_pb2 as nodes
 
-__all__ = ["Cluster", "check_fence", "eventually", "weir_cluster", "weir_servers"]
+__all__ = ["Cluster", "FakeShard", "check_fence", "eventually", "weir_cluster", "weir_servers"]
 
 T = TypeVar("T")
 
@@ -76,6 +79,7 @@ class Cluster:
         self._workers: dict[Worker, Link] = {}
         self._links: list[Link] = []
         self._in_outage = False
+        self._clock = ScheduleClock()
         self._hung: list[WeirError] = []
         self._loop: asyncio.AbstractEventLoop | None = None
 
@@ -88,7 +92,7 @@ class Cluster:
         if self._in_outage:
             link.cut(_OUTAGE)
         settings = {"servers": self.servers, "tls": None, "exit": self._hung.append, **settings}
-        return Config(group, _link=link, **settings)
+        return Config(group, _link=link, _schedule_clock=self._clock, **settings)
 
     def start(self, handler: Handler, group: str, **settings: Any) -> Worker:
         """Starts a worker in the background. `settings` are further fields of `Config`.
@@ -141,6 +145,16 @@ class Cluster:
         eventually(lambda: self._running_shards(group))
         self.command("group", "resize", group, "--shards", str(count), "--wait", "--for", f"{TIMEOUT:g}s")
         eventually(lambda: len(self._running_shards(group)) == count)
+
+    def set_time(self, time: datetime) -> None:
+        """Stops the clock of all schedules at a time, in place of the database's clock. Nothing else sees it."""
+        self._clock.set(time)
+
+    def await_schedule(self, group: str, shard: str, name: str) -> None:
+        """Waits until a shard's schedule has committed all periods that have ended, by `set_time` or else by now."""
+        _refuse_to_block("await_schedule")
+        until = self._clock.read()
+        eventually(lambda: self._clock.has_passed((group, shard, name), until))
 
     def _running_shards(self, group: str) -> dict[str, str]:
         """Returns the node of each. The group's first worker may have yet to create it."""

@@ -13,6 +13,7 @@ from weir._config import Failsafe
 from weir._failsafe import ConfirmsMany
 from weir._shard import Shard, ownership_of
 from weir._sql import bridge
+from weir._sql.calendars import Calendar
 from weir._sql.caught import handled_by_task
 from weir._sql.cursor import Cursor
 from weir._sql.fenced import Fence
@@ -92,13 +93,15 @@ class AsyncFence(Generic[H]):
         ))
 
     async def every(
-        self, shard: Shard, name: str, function: Callable[[H, Period], Awaitable[object]], *, interval: timedelta,
-        since: datetime, backfill: bool = False, arrive: bool = True,
+        self, shard: Shard, name: str, function: Callable[[H, Period], Awaitable[object]], *, since: datetime,
+        interval: timedelta | None = None, calendar: Calendar | None = None, backfill: bool = False,
+        arrive: bool = True,
     ) -> None:
         """Awaits `function` for each period, and commits its work exactly once; see `Database.every`."""
         job = bridge.blocking(function)
         await self._call(partial(
-            self._fence.every, shard, name, job, interval=interval, since=since, backfill=backfill, arrive=arrive,
+            self._fence.every, shard, name, job, interval=interval, calendar=calendar, since=since, backfill=backfill,
+            arrive=arrive,
         ))
 
     async def _call(self, function: Callable[[], T]) -> T:

@@ -26,7 +26,8 @@ class Limit:
     def __init__(self, size: object, waits: Waits) -> None:
         if not isinstance(size, int) or size < 2:
             raise ValueError(f"{SETTING} must be an integer of at least 2, not {size!r}")
-        self._turns = Turns(size - size // 2, waits)
+        self.at_once = size - size // 2
+        self._turns = Turns(self.at_once, waits)
         self._keeps = size // 2
         self._lock = threading.Lock()
         self._kept: WeakSet[Any] = WeakSet()

@@ -1,15 +1,21 @@
 """The periods of `every`. A schedule is a cursor whose position is a time, in milliseconds since 1970."""
 
+import math
 import re
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from contextvars import ContextVar
 from datetime import datetime, timedelta, timezone
 from typing import NamedTuple
 
-from weir._errors import WeirError
+from weir._lease import now
 from weir._shard import Shard, ownership_of
 from weir._sql import cursor_statements as sql
+from weir._sql.calendars import Calendar, misused
 from weir._sql.consumer import JOB_LISTED, JOB_STORED, NAME, Consumer, Moved
 from weir._sql.cursor import Cursor
 from weir._sql.dialects import Link
+from weir._sql.lateness import Lateness
 
 EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 MILLISECOND = timedelta(milliseconds=1)
@@ -21,26 +27,78 @@ REREAD_AFTER = 0.1
 MAX_DOUBTS = 10
 CLOCKS = {"postgresql": sql.CLOCK_POSTGRES, "mysql": sql.CLOCK_MYSQL, "sqlite": sql.CLOCK_SQLITE}
 
+# Is set during a job, whose duration its schedule watches.
+in_job = ContextVar("weir_in_job", default=False)
+
 
 class Period(NamedTuple):
-    """The time from `start` up to, but not including, `end`. Both are in UTC."""
+    """The time from `start` up to, but not including, `end`. Both have the local time of the calendar, or else UTC.
+
+    Each has a fixed offset, because Python would subtract two times of one zone without regard to a change of clocks.
+    """
 
     start: datetime
     end: datetime
 
 
-def misused(message: str) -> WeirError:
-    return WeirError("SHARD_SCHEDULE_MISUSED", message)
+class Periods:
+    """Divides time by an interval or a calendar."""
+
+    def __init__(self, name: str, interval: timedelta | None, calendar: Calendar | None) -> None:
+        if calendar is not None and interval is not None:
+            raise misused(f"the schedule {name!r} has both an interval and a calendar; pass only one")
+        if calendar is not None and not callable(calendar):
+            raise misused(f"the calendar of {name!r} is {calendar!r}; pass a function, such as weir.sql.daily(zone)")
+        is_valid = isinstance(interval, timedelta) and interval >= MILLISECOND and not interval % MILLISECOND
+        if calendar is None and not is_valid:
+            raise misused(f"the interval of {name!r} is {interval!r}; use a positive timedelta of whole milliseconds, "
+                          "or a calendar")
+        self._name = name
+        self._interval = interval // MILLISECOND if interval else 0
+        self._calendar = calendar
+
+    def starting_at(self, position: int) -> Period:
+        start = _time_of(position)
+        if self._calendar is None:
+            return Period(start, _time_of((position // self._interval + 1) * self._interval))
+        end = self._calendar(start)
+        if not isinstance(end, datetime) or end.utcoffset() is None or end <= start:
+            raise misused(f"the calendar of {self._name!r} has returned {end!r} for the period from {start}; return a "
+                          "datetime that has a time zone, and is after that start")
+        # Rounded down, the next period would start before this end, and the calendar would return the same end again.
+        rounded = _time_of(-((EPOCH - end) // MILLISECOND))
+        return Period(*(_with_fixed_offset(at.astimezone(end.tzinfo)) for at in (start, rounded)))
+
+    def usual_length(self, period: Period) -> float:
+        """Returns the longer of a period and the next, since the first one of a calendar can be very short."""
+        length = period.end - period.start
+        with suppress(Exception):  # an error is raised once that period is reached
+            length = max(length, self.starting_at(_position_of(period.end)).end - period.end)
+        return length.total_seconds()
+
+
+def _time_of(position: int) -> datetime:
+    return EPOCH + position * MILLISECOND
+
+
+def _position_of(time: datetime) -> int:
+    return (time - EPOCH) // MILLISECOND
+
+
+def _with_fixed_offset(time: datetime) -> datetime:
+    return time.replace(tzinfo=timezone(time.utcoffset() or timedelta()), fold=0)
 
 
 class Job:
     """The state of one call of `every`."""
 
-    def __init__(self, shard: Shard, name: str, interval: timedelta, since: datetime, backfill: bool) -> None:
+    def __init__(
+        self, shard: Shard, name: str, interval: timedelta | None, calendar: Calendar | None, since: datetime,
+        backfill: bool,
+    ) -> None:
         if not re.fullmatch(NAME, name):
             raise misused(f"{name!r} cannot name a schedule; use 1 to 64 letters, digits, dots, hyphens or underscores")
-        if not isinstance(interval, timedelta) or interval < MILLISECOND or interval % MILLISECOND:
-            raise misused(f"the interval of {name!r} is {interval!r}; use a positive timedelta of whole milliseconds")
+        self._periods = Periods(name, interval, calendar)
         if not isinstance(since, datetime):
             raise misused(f"the schedule {name!r} has no start; set since to the time from which the shard has work, "
                           "as a datetime with a time zone")
@@ -48,6 +106,10 @@ class Job:
             raise misused(f"the start of {name!r}, {since}, has no time zone; set its tzinfo, such as timezone.utc")
         if since < EPOCH + MILLISECOND:
             raise misused(f"the start of {name!r} is {since}; set since to a time after the beginning of 1970")
+        self._since = _position_of(since)
+        if self._periods.starting_at(self._since) != self._periods.starting_at(self._since):
+            raise misused(f"the calendar of {name!r} has returned two different ends for one start; compute the end "
+                          "from the argument alone")
         if shard.count and ownership_of(shard).tenure.resizable:
             raise misused(f"a merge could join keys that have reached different periods of {name!r}; use named shards, "
                           "or a worker that is not resizable")
@@ -56,17 +118,73 @@ class Job:
         self._name = name
         self._backfill = backfill
         self._doubts = 0  # the transactions that have taken the schedule for a renamed one
-        self._interval = interval // MILLISECOND
-        self._since = (since - EPOCH) // MILLISECOND
-        self._now = 0  # the latest reading of the database's clock
+        self._shard = shard
+        self.test_clock = ownership_of(shard).tenure.schedule_clock
+        self.kind = ""  # of the database
+        self._now = 0  # the latest reading of the database's clock, or 0
+        self._read_at = 0.0
+        self._next: Period | None = None  # the latest that was looked up
+        self._length = 0.0  # its usual length
         self._next_end = 0  # or 0 if the position is unknown
+        self._lateness = Lateness()
 
     def is_due(self) -> bool:
         return self._now >= self._next_end
 
+    def has_read_clock(self) -> bool:
+        return self._now > 0
+
+    def needs_first_reading(self) -> bool:
+        return self._next_end > 0 and not self._now
+
+    def read_test_clock(self) -> bool:
+        """Returns False unless a test has set the time, and the schedule knows its position."""
+        time = self.test_clock.time if self.test_clock and self._next_end else None
+        if time:
+            self._note_reading(_position_of(time))
+        return bool(time)
+
     def read_clock(self, link: Link) -> None:
         """Precedes the transaction, whose snapshot is therefore later than the end of its period."""
-        self._now = int(link.query(CLOCKS[link.kind])[0][0])
+        time = self.test_clock.time if self.test_clock else None
+        self._note_reading(_position_of(time) if time else int(link.query(CLOCKS[link.kind])[0][0]))
+
+    def _note_reading(self, position: int) -> None:
+        self._now, self._read_at = position, now()
+        self._note_next()
+
+    def _note_next(self) -> None:
+        """Tells health, and a test that waits, which period the schedule has reached."""
+        if not self._now or not self._next_end:
+            return
+        lag = (self._now - self._next_end) / 1000 + now() - self._read_at
+        self._lateness.expect(now(), self._next_end, lag, self._length)
+        self._report()
+        if self.test_clock:
+            self.test_clock.next_ends[self._shard.group, self._shard.name, self._name] = _time_of(self._next_end)
+
+    @contextmanager
+    def running(self) -> Iterator[None]:
+        self._lateness.set_running(now(), True)
+        self._report()
+        outer = in_job.get()
+        in_job.set(True)
+        try:
+            yield
+        finally:
+            in_job.set(outer)  # `reset` would raise if the garbage collector ends this call
+            self._lateness.set_running(now(), False)
+            self._report()
+
+    def _report(self) -> None:
+        cause = "its job hangs, or takes longer than a period"
+        if self._lateness.job_began == math.inf:
+            cause = "it waits for a barrier, or for the jobs of other shards, which share half of the pool"
+        detail = f'the schedule "{self._name}" is late, and is not catching up: {cause}'
+        ownership_of(self._shard).set_late(self, self._lateness.due, detail, self._lateness.late_at)
+
+    def close(self) -> None:
+        ownership_of(self._shard).clear_late(self)
 
     def sleep(self) -> float:
         return REREAD_AFTER if self.is_due() else min((self._next_end - self._now) / 1000, MAX_SLEEP)
@@ -78,18 +196,27 @@ class Job:
                 f"the shard's keys have reached different periods of {self._name!r} under another count; create the "
                 "group with that count again and let it catch up, or give the schedule a new name and start"
             )
-        start, end = cursor.after.id, self._end_after(cursor.after.id)
-        if not start:
+        self.kind = link.kind
+        if not cursor.after.id:
             self._refuse_rename(link)
             cursor.take(cursor._keys.number, (0, self._since))
             cursor._taken = 0  # it is no period
-        if not start or self._now < end:
             return None
-        cursor.take(cursor._keys.number, (0, end))
-        return Period(EPOCH + start * MILLISECOND, EPOCH + end * MILLISECOND)
+        period = self._period_from(cursor.after.id)
+        if self._now < _position_of(period.end):
+            return None
+        cursor.take(cursor._keys.number, (0, _position_of(period.end)))
+        return period
 
     def note(self, committed: Cursor | None) -> None:
-        self._next_end = self._end_after(committed._last.id) if committed else 0
+        self._next_end = _position_of(self._period_from(committed._last.id).end) if committed else 0
+        self._note_next()
+
+    def _period_from(self, position: int) -> Period:
+        if not self._next or _position_of(self._next.start) != position:
+            self._next = self._periods.starting_at(position)
+            self._length = self._periods.usual_length(self._next)
+        return self._next
 
     def _refuse_rename(self, link: Link) -> None:
         """Looks for a schedule that an earlier owner has run, that this one does not run, and that would be repeated.
@@ -115,6 +242,3 @@ class Job:
             f"shard's former schedule {former!r} has passed; keep the old name, set since to that time or later, or "
             "set backfill to run those periods on purpose"
         )
-
-    def _end_after(self, start: int) -> int:
-        return (start // self._interval + 1) * self._interval
