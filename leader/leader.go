@@ -132,6 +132,15 @@ func (l *Leader) Progress(id fsm.DispatcherID) (session.Progress, bool) {
 	return r.progressOf(id)
 }
 
+// LastProgress returns the last report of a placement that has ended, for as long as this leader remembers it.
+func (l *Leader) LastProgress(ended *fsm.PlacementRecord) (session.Progress, bool) {
+	r := l.current()
+	if r == nil {
+		return session.Progress{}, false
+	}
+	return r.progressAt(fsm.Dispatcher{ID: ended.Dispatcher, Epoch: ended.Epoch, Incarnation: ended.Incarnation}, r.cfg.Clock.Now())
+}
+
 // Schemes returns the URI schemes that an incarnation advertised; nil if it advertised none, or this server does not lead.
 func (l *Leader) Schemes(inc fsm.Incarnation) *session.Schemes {
 	if r := l.current(); r != nil {

@@ -100,6 +100,26 @@ func TestAMoveKeepsALagAndItsSeverity(t *testing.T) {
 	})
 }
 
+func TestAMoveOfAShardThatKeepsUpLeavesHealthAndTheLagInSight(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *shardstest.Cluster) {
+		var quick, hung meter
+		quick.returns(lags{"0": time.Second})
+		hung.set(func(ctx context.Context) (lags, error) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		})
+		c.Start(quick.config(1), idle)
+		require.Equal(t, "ok", groupAfter(t, c, 3*time.Second).GetHealth())
+		for _, next := range []*shardstest.Worker{c.Start(hung.config(1), idle), c.Start(hung.config(1), idle)} {
+			c.Move("0", next)
+			g := groupAfter(t, c, time.Second)
+			require.Equal(t, "ok", g.GetHealth())
+			require.EqualValues(t, 1000, g.GetLag().GetLagMs())
+		}
+		require.Equal(t, "unknown", groupAfter(t, c, 15*time.Second).GetHealth())
+	})
+}
+
 func TestHealthIsUnknownUntilANewOwnerHasMeasuredTheLag(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *shardstest.Cluster) {
 		var m meter

@@ -8,6 +8,7 @@ import (
 
 	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/liveness"
 	"github.com/weir-project/weir/internal/rpc/apierror"
@@ -18,6 +19,11 @@ import (
 // contactSource is an optional extension of SoftState.
 type contactSource interface {
 	Contact(view *fsm.View, n *fsm.Node) (liveness.Contact, bool)
+}
+
+// lastProgressSource is another.
+type lastProgressSource interface {
+	LastProgress(ended *fsm.PlacementRecord) (session.Progress, bool)
 }
 
 // evaluateGroup computes a group's health. Call it through s.evaluations.
@@ -54,6 +60,9 @@ func (s *Server) groupEvaluator(view *fsm.View, group fsm.Changefeed) *groupheal
 			contact.Heard = contact.Heard || !leading
 			return contact
 		}
+	}
+	if source, ok := s.config.Soft.(lastProgressSource); ok {
+		in.LastProgress = source.LastProgress
 	}
 	in.Suspects = func() (all []grouphealth.Suspect) {
 		for _, n := range scheduler.SuspectsOf(view, group.ID) {

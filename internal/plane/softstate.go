@@ -16,6 +16,11 @@ import (
 // softState exposes the leader's unreplicated state to the API.
 type softState struct{ leader *leader.Leader }
 
+// LastProgress lets a group's health bridge a move.
+func (s softState) LastProgress(ended *fsm.PlacementRecord) (session.Progress, bool) {
+	return s.leader.LastProgress(ended)
+}
+
 // Progress implements server.SoftState.
 func (s softState) Progress(id fsm.DispatcherID) (session.Progress, bool) {
 	return s.leader.Progress(id)

@@ -98,6 +98,8 @@ type Input struct {
 	// Contact and Progress are known only to the leader.
 	Contact  func(*fsm.Node) liveness.Contact
 	Progress func(fsm.DispatcherID) (session.Progress, bool)
+	// LastProgress returns the last report of a placement that has ended, if the leader still has it.
+	LastProgress func(*fsm.PlacementRecord) (session.Progress, bool)
 	// Suspects returns the workers that the scheduler avoids. The scheduler is in a higher layer, so the caller asks it.
 	Suspects func() []Suspect
 	// Rejections describes the workers that the servers turn away.
@@ -126,6 +128,8 @@ type Evaluator struct {
 	crashes  *crashpolicy.Assessment
 	workers  []*worker
 	workerOf map[fsm.Incarnation]*worker
+	// measuresLags is set if any worker has a function for the lag.
+	measuresLags bool
 }
 
 // New reads the group's workers.
@@ -133,6 +137,7 @@ func New(in Input, group fsm.Changefeed) *Evaluator {
 	e := &Evaluator{Input: in, meta: in.View.Meta(), group: group, workerOf: map[fsm.Incarnation]*worker{}}
 	e.crashes = crashpolicy.Assess(in.View, &group)
 	e.readWorkers()
+	e.measuresLags = slices.ContainsFunc(e.workers, func(w *worker) bool { return w.Watchers.LagLimitMS > 0 })
 	return e
 }
 

@@ -31,9 +31,13 @@ const firstLagMS = 15_000
 
 // noteLag keeps the highest lags. That of a silent worker is left out, because it has stopped growing while the real one has not.
 func (e *Evaluator) noteLag(c *census, t fsm.Table, row fsm.Dispatcher, p *session.Progress) {
-	switch w := e.workerOf[row.Incarnation]; {
-	case p.HasShardLag && w.heard():
+	if w := e.workerOf[row.Incarnation]; p.HasShardLag && w.heard() {
 		c.lags = keepFirst(c.lags, Lag{Shard: t.Name, LagMS: p.ShardLagMS, LimitMS: w.Watchers.LagLimitMS}, higherLag)
+		return
+	}
+	switch lag, carried := e.lagBeforeMove(t, row); {
+	case carried:
+		c.lags = keepFirst(c.lags, lag, higherLag)
 	case c.lastTroubled == row.ID:
 		c.unmeasuredTroubled++
 	case e.isNew(row):
@@ -41,6 +45,27 @@ func (e *Evaluator) noteLag(c *census, t fsm.Table, row fsm.Dispatcher, p *sessi
 	default:
 		c.unmeasured++
 	}
+}
+
+// lagBeforeMove returns the lag that an earlier owner has last measured, if the shard has only moved since, and was not stalled. Like any
+// result, that stays in force for a while, so that a move of a shard that keeps up does not make its group unknown.
+func (e *Evaluator) lagBeforeMove(t fsm.Table, row fsm.Dispatcher) (lag Lag, carried bool) {
+	if e.LastProgress == nil || !e.measuresLags {
+		return Lag{}, false
+	}
+	for r := range e.View.History(row.ID) { // the newest is last
+		ageMS := e.meta.TimeMS - r.EndedMS
+		if !planned(&r) || ageMS >= firstLagMS {
+			carried = false
+		} else if p, _ := e.LastProgress(&r); p.HasShardLag || p.Stalled() {
+			lag = Lag{Shard: t.Name, LagMS: p.ShardLagMS}
+			if w := e.workerOf[r.Incarnation]; w != nil {
+				lag.LimitMS = w.Watchers.LagLimitMS
+			}
+			carried = !p.Stalled() && ageMS < lag.LimitMS
+		}
+	}
+	return lag, carried
 }
 
 func higherLag(a, b Lag) int {
@@ -52,7 +77,7 @@ func (e *Evaluator) isNew(row fsm.Dispatcher) bool {
 	return e.group.Group.Kind == fsm.GroupNamed && e.meta.TimeMS-row.PhaseMS < firstLagMS && lastRun(e.View, row).Dispatcher == 0
 }
 
-// groupLag returns the highest lag, and whether some shard's lag is awaited, as after a move. That shard may be the one that lags, so
+// groupLag returns the highest lag, and whether some shard's lag is awaited, as after a crash. That shard may be the one that lags, so
 // the highest of the others is then given only if it is beyond its limit already. New shards and tolerated failures are not awaited,
 // because a group of tenants nearly always has one, and would never report a lag.
 func (e *Evaluator) groupLag(c *census, watchedBy []string) (lag *Lag, awaited bool) {
