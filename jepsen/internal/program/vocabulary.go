@@ -47,6 +47,7 @@ var vocabulary = []meaning{
 	{name: "loop", share: 15, does: "a loop of the handler's own follows a log with Do, and decides when the shard arrives"},
 	{name: "serial", share: 50, does: "the cursor's ids come from a sequence, and not from a counter", needs: list("consume"), excludes: notMySQL},
 	{name: "midnight", share: 25, does: "the job runs every 20 s instead, and takes 1.5 s", needs: list("every", "many")},
+	{name: "calendar", share: 50, does: "a calendar divides each two of the job's periods unevenly", needs: list("every")},
 	{name: "nested", share: 35, does: "each batch also writes to a second database, in a nested transaction", needs: list(readsEvents)},
 	{name: "requests", share: 45, does: "a client requests a barrier every 2 s"},
 	{name: "stream", share: 55, does: "the log has a barrier every 4 s", needs: list("loop")},

@@ -141,6 +141,9 @@ func (r *run) longestPeriod() time.Duration {
 	if r.program.Has("deploy-interval") {
 		period += period / 2
 	}
+	if r.program.Has("calendar") {
+		period += period / 10
+	}
 	return period + queue
 }
 

@@ -238,12 +238,27 @@ func (o *owner) every(ctx context.Context) error {
 	if o.has("longer-periods") {
 		schedule.Interval += schedule.Interval / 2
 	}
+	if o.has("calendar") {
+		schedule.Interval, schedule.Calendar = 0, uneven(schedule.Interval)
+	}
 	return shardsql.Every(ctx, o.db, o.shard, schedule, func(ctx context.Context, tx *sql.Tx, p shardsql.Period) error {
 		if err := execute(ctx, tx, "INSERT INTO handled VALUES ('every', %d, %d, %d)", o.first, p.End.UnixMilli(), p.Start.UnixMilli()); err != nil {
 			return err
 		}
 		return o.work(ctx, tx, "every", takes)
 	}, o.options...)
+}
+
+// uneven has periods of 0.9 and 1.1 times an interval in turn. Its ends are in another zone, and between two milliseconds.
+func uneven(interval time.Duration) shardsql.Calendar {
+	return func(start time.Time) time.Time {
+		pair := start.Add(-time.Duration(start.UnixNano()) % (2 * interval))
+		end := pair.Add(interval * 9 / 10)
+		if !start.Before(end) {
+			end = pair.Add(2 * interval)
+		}
+		return end.Add(-time.Microsecond).In(time.FixedZone("", 19800))
+	}
 }
 
 // follow is the loop of the guide to barriers. It stores an offset for each key, so it survives a resize.

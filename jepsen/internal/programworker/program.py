@@ -224,8 +224,14 @@ class Owner:
             await result(tx.execute(f"INSERT INTO handled VALUES ('every', {self.shard.name}, {end}, {start})"))
             await self.work(tx, "every", takes)
 
+        def uneven(start: datetime) -> datetime:
+            pair = start - (start - datetime.fromtimestamp(0, timezone.utc)) % (2 * interval)
+            end = pair + (interval * 0.9 if start < pair + interval * 0.9 else 2 * interval)
+            return (end - timedelta(microseconds=1)).astimezone(timezone(timedelta(seconds=19800)))
+
+        periods: dict[str, Any] = {"calendar": uneven} if "calendar" in FEATURES else {"interval": interval}
         await result(db.every(
-            self.shard, "job", finish(job), interval=interval, since=datetime.now(timezone.utc), arrive=self.arrives))
+            self.shard, "job", finish(job), since=datetime.now(timezone.utc), arrive=self.arrives, **periods))
 
     async def loop(self) -> None:
         passed: Event | None = None
