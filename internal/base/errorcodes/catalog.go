@@ -604,7 +604,7 @@ var catalog = []section{
 		},
 		{
 			"SHARD_LAGGING",
-			"A shard's work has waited for longer than the [limit](shards/lag.md) that its application has set.",
+			"A shard's work has waited for longer than the [limit](shards/lag.md) that its application has set, or a schedule is late and is not catching up.",
 			"Read the worker's log to see whether the handler fails, hangs or is too slow.",
 		},
 		{
@@ -668,7 +668,7 @@ var catalog = []section{
 		},
 		{
 			"SHARD_SCHEDULE_MISUSED",
-			"A schedule has an invalid name, interval or start, would repeat a former schedule's periods, or could have keys that have reached different periods.",
+			"A schedule has an invalid name, interval, calendar or start, would repeat a former schedule's periods, or could have keys that have reached different periods.",
 			"Follow the message, and see the [rules for schedules](shards/tenants.md#run-a-job-for-each-period).",
 		},
 		{
