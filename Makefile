@@ -160,11 +160,12 @@ bench.hot-path = go test -tags full ./shards/internal/hotpath -run '^$$' -bench 
 bench.triggers = go test -tags full ./dispatcher/source/postgres -run '^$$' -bench '^BenchmarkEventTriggers$$' -benchtime 1x -timeout 20m
 bench.checkpoints = go test ./shards -run '^$$' -bench '^BenchmarkCheckpoints$$' -benchtime 20x
 bench.wake = go test -tags full ./examples/outbox -run '^$$' -bench '^BenchmarkWake$$' -benchtime 200x
+bench.tenants = cd examples/tenants && go test -tags full . -run '^$$' -bench '^BenchmarkTenants$$' -benchtime 1x
 bench.scheduler = go test ./leader/scheduler/internal/schedbench -run '^$$' -bench . -benchtime 1x -timeout 30m -seed 1
 NODE_MODULES = npm ci --prefix api/console
 
 .PHONY: bench
-bench: build ## run a benchmark of docs/internals/performance.md (ONLY=hot-path, wake, checkpoints, speed, rows, apply, console, triggers or scheduler)
+bench: build ## run a benchmark of docs/internals/performance.md (ONLY=hot-path, wake, tenants, checkpoints, speed, rows, apply, console, triggers or scheduler)
 	$(call part) $(ARGS)
 
 .PHONY: packages

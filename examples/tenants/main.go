@@ -1,7 +1,8 @@
-// Tenants has one shard for each tenant, with an outbox and a schedule of invoices; see README.md.
+// Tenants has one shard for each tenant, with an outbox and monthly invoices; see README.md.
 package main
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"log"
@@ -24,7 +25,8 @@ const group = "tenants"
 
 func main() {
 	address := flag.String("listen", "127.0.0.1:8080", "the address for sign-ups and metrics")
-	period := flag.Duration("period", 24*time.Hour, "the interval of the invoices")
+	period := flag.Duration("period", 0, "an interval for the invoices, in place of the months")
+	webhooks := flag.String("webhooks", "", "the URL below which each tenant has its webhook; by default, events are printed")
 	lease := flag.Duration("lease", shards.DefaultLease, "how long the tenants of a paused worker wait")
 	flag.Parse()
 	ctx, _ := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -45,8 +47,8 @@ func main() {
 
 	prometheus.MustRegister(workerMetrics{}, items)
 	http.Handle("GET /metrics", promhttp.Handler())
-	http.Handle("PUT /tenants/{name}", accounts.change(signUp))
-	http.Handle("DELETE /tenants/{name}", accounts.change(depart))
+	http.HandleFunc("PUT /tenants/{name}", accounts.signUp)
+	http.HandleFunc("DELETE /tenants/{name}", accounts.depart)
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", *address)
 	if err != nil {
 		log.Fatal(err)
@@ -54,7 +56,9 @@ func main() {
 	log.Printf("listening on %s", listener.Addr())
 	go func() { log.Fatal((&http.Server{ReadHeaderTimeout: 10 * time.Second}).Serve(listener)) }()
 
-	if err := shards.Run(ctx, config, newHandler(db, *period)); err != nil {
+	app := &service{db: db, webhooks: *webhooks, period: *period}
+	go listen(ctx, cmp.Or(os.Getenv("LISTEN_URL"), os.Getenv("DATABASE_URL")), &app.waker)
+	if err := shards.Run(ctx, config, app.handle); err != nil {
 		log.Fatal(err)
 	}
 }

@@ -49,7 +49,7 @@ WHERE period_start <> coalesce(previous, date_trunc('milliseconds', signed_up))
 	OR i.events <> (SELECT count(*) FROM events e WHERE e.tenant = i.tenant AND invoiced_at = period_end)`
 
 type rig struct {
-	t                 *testing.T
+	t                 testing.TB
 	db                *sql.DB
 	cluster           *process.Process
 	program, dir, url string
@@ -60,18 +60,29 @@ type worker struct {
 	address string
 }
 
-func newRig(t *testing.T) *rig {
+// newDatabase returns a rig without a cluster.
+func newDatabase(t testing.TB) *rig {
 	at := database.New(t, database.PostgreSQL)
-	r := &rig{t: t, program: filepath.Join(t.TempDir(), "tenants"), dir: t.TempDir(), url: at.URL()}
-	out, err := exec.Command("go", "-C", exampleDir, "build", "-o", r.program).CombinedOutput()
-	require.NoError(t, err, "%s", out)
-	r.db, err = at.Open()
+	db, err := at.Open()
 	require.NoError(t, err)
-	t.Cleanup(func() { _ = r.db.Close() })
+	t.Cleanup(func() { _ = db.Close() })
 	schema, err := os.ReadFile(filepath.Join(exampleDir, "schema.sql"))
 	require.NoError(t, err)
-	_, err = r.db.Exec(string(schema))
-	require.NoError(t, err)
+	r := &rig{t: t, db: db, url: at.URL()}
+	r.exec(string(schema))
+	return r
+}
+
+func (r *rig) exec(statement string, args ...any) {
+	_, err := r.db.Exec(statement, args...)
+	require.NoError(r.t, err)
+}
+
+func newRig(t testing.TB) *rig {
+	r := newDatabase(t)
+	r.program, r.dir = filepath.Join(t.TempDir(), "tenants"), t.TempDir()
+	out, err := exec.Command("go", "-C", exampleDir, "build", "-o", r.program).CombinedOutput()
+	require.NoError(t, err, "%s", out)
 	r.cluster = process.Launch(t, process.Command(t, "dev", "--dir", r.dir, "--port", "0", "--servers", "1", "--agents", "0"))
 	r.cluster.AwaitOutput(t, "stays up")
 	r.weir("group", "create", group, "--named")
@@ -82,8 +93,8 @@ func (r *rig) weir(args ...string) {
 	process.Run(r.t, 0, process.Command(r.t, append(args, "--dir", r.dir)...))
 }
 
-func (r *rig) start() worker {
-	cmd := exec.CommandContext(r.t.Context(), r.program, "-listen", "127.0.0.1:0", "-period", "1s", "-lease", "3s")
+func (r *rig) start(flags ...string) worker {
+	cmd := exec.CommandContext(r.t.Context(), r.program, append([]string{"-listen", "127.0.0.1:0", "-period", "1s", "-lease", "3s"}, flags...)...)
 	cmd.Env = []string{"WEIR_DIR=" + r.dir, "DATABASE_URL=" + r.url}
 	p := process.Launch(r.t, cmd)
 	p.AwaitOutput(r.t, "listening on")
@@ -163,7 +174,8 @@ func TestEachPeriodIsBilledOnceThroughADeployAKillAndAPause(t *testing.T) {
 	killed := r.start()
 	require.NoError(t, old.Signal(syscall.SIGTERM))
 	old.RequireExit(t, 0)
-	r.request(killed, http.MethodPut, "/tenants/late")
+	r.requestWithStatus(killed, http.MethodPut, "/tenants/late?zone=Asia/Nowhere", http.StatusBadRequest)
+	r.request(killed, http.MethodPut, "/tenants/late?zone=Asia/Kolkata")
 	r.awaitInvoices()
 
 	require.NoError(t, killed.Kill())
@@ -185,6 +197,7 @@ func TestEachPeriodIsBilledOnceThroughADeployAKillAndAPause(t *testing.T) {
 
 	require.Equal(t, 7, r.number("SELECT count(DISTINCT tenant) FROM invoices"))
 	require.Zero(t, r.number(wrongInvoices))
+	require.Equal(t, 1, r.number("SELECT count(*) FROM tenants WHERE zone = 'Asia/Kolkata'"))
 	require.Equal(t, r.number("SELECT count(*) FROM events"), r.number("SELECT sum(events) FROM invoices"))
 	r.awaitMetric(last, `tenants_items_total\{kind="every"\} [1-9]`)
 	t.Logf("%d invoices for %d events", r.number("SELECT count(*) FROM invoices"), r.number("SELECT count(*) FROM events"))

@@ -31,7 +31,7 @@ func (workerMetrics) Collect(out chan<- prometheus.Metric) {
 }
 
 func newItemCounter() *prometheus.CounterVec {
-	return prometheus.NewCounterVec(prometheus.CounterOpts{Name: "tenants_items_total", Help: "Committed events and periods."}, []string{"kind"})
+	return prometheus.NewCounterVec(prometheus.CounterOpts{Name: "tenants_items_total", Help: "Events and periods, by step."}, []string{"kind"})
 }
 
 // traceWith gives each transaction a span, and counts its items.

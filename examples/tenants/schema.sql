@@ -2,7 +2,8 @@
 CREATE TABLE tenants (
     name      text PRIMARY KEY,
     signed_up timestamptz NOT NULL DEFAULT now(),
-    departed  boolean NOT NULL DEFAULT false
+    departed  boolean NOT NULL DEFAULT false,
+    zone      text NOT NULL DEFAULT 'UTC'
 );
 
 -- The outbox. An event stays after its delivery, and is billed in the period that invoiced_at ends.
@@ -16,6 +17,14 @@ CREATE TABLE events (
 );
 CREATE INDEX ON events (tenant, id) WHERE NOT delivered;
 CREATE INDEX ON events (tenant) WHERE invoiced_at IS NULL AND delivered;
+
+-- PostgreSQL sends a notification when the event commits, which wakes its tenant.
+CREATE FUNCTION events_notify() RETURNS trigger LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM pg_notify('events', NEW.tenant);
+    RETURN NULL;
+END $$;
+CREATE TRIGGER events_notify AFTER INSERT ON events FOR EACH ROW EXECUTE FUNCTION events_notify();
 
 -- This table has no unique key, to show that the schedule alone prevents a second invoice for a period.
 CREATE TABLE invoices (

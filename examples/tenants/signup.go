@@ -8,13 +8,15 @@ import (
 	"log"
 	"net/http"
 	"regexp"
+	"time"
 
 	"github.com/weir-project/weir/api/client"
 )
 
 // A name is never used again after a departure. However old a list is, it can then drop no shard that is needed again.
 const (
-	signUp = "INSERT INTO tenants VALUES ($1) ON CONFLICT (name) DO UPDATE SET departed = false WHERE NOT tenants.departed RETURNING name"
+	signUp = `INSERT INTO tenants (name, zone) VALUES ($1, $2)
+		ON CONFLICT (name) DO UPDATE SET departed = false WHERE NOT tenants.departed RETURNING name`
 	depart = "UPDATE tenants SET departed = true WHERE name = $1 RETURNING name"
 )
 
@@ -27,26 +29,35 @@ type accounts struct {
 	api *client.Client
 }
 
+func (a *accounts) signUp(w http.ResponseWriter, r *http.Request) {
+	zone, err := time.LoadLocation(r.FormValue("zone"))
+	if err != nil || zone.String() == "Local" { // that would differ between workers
+		http.Error(w, "name a time zone such as Asia/Kolkata", http.StatusBadRequest)
+		return
+	}
+	a.change(w, r, signUp, zone.String())
+}
+
+func (a *accounts) depart(w http.ResponseWriter, r *http.Request) { a.change(w, r, depart) }
+
 // change runs a statement for the tenant in the request's path. After an error, the client repeats the request.
-func (a *accounts) change(statement string) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		name := r.PathValue("name")
-		if !validName.MatchString(name) {
-			http.Error(w, "use 1 to 63 lower-case letters, digits or hyphens", http.StatusBadRequest)
-			return
-		}
-		err := a.db.QueryRowContext(r.Context(), statement, name).Scan(&name)
-		if errors.Is(err, sql.ErrNoRows) {
-			http.Error(w, "the tenant is unknown or has left; one who returns needs a new name", http.StatusGone)
-			return
-		}
-		if err == nil {
-			err = a.declare(r.Context())
-		}
-		if err != nil {
-			log.Printf("change a tenant: %v", err)
-			http.Error(w, "try again", http.StatusServiceUnavailable)
-		}
+func (a *accounts) change(w http.ResponseWriter, r *http.Request, statement string, args ...any) {
+	name := r.PathValue("name")
+	if !validName.MatchString(name) {
+		http.Error(w, "use 1 to 63 lower-case letters, digits or hyphens", http.StatusBadRequest)
+		return
+	}
+	err := a.db.QueryRowContext(r.Context(), statement, append([]any{name}, args...)...).Scan(&name)
+	if errors.Is(err, sql.ErrNoRows) {
+		http.Error(w, "the tenant is unknown or has left; one who returns needs a new name", http.StatusGone)
+		return
+	}
+	if err == nil {
+		err = a.declare(r.Context())
+	}
+	if err != nil {
+		log.Printf("change a tenant: %v", err)
+		http.Error(w, "try again", http.StatusServiceUnavailable)
 	}
 }
 
