@@ -33,6 +33,8 @@ type call struct {
 	supervisor *supervisor
 	last       attempt
 	advances   worker.Advances
+	// held is the time from the latest call of the function to the end of its commit or rollback. Abandoned work may still set it.
+	held atomic.Int64
 	// beside is set in the action of a checkpoint, whose transactions are neither the progress nor the failures of the handler.
 	beside bool
 }
@@ -210,17 +212,21 @@ func (c *call) fenced(t transaction) error {
 
 func (c *call) guarded(guard sqlfence.Guard, t transaction) error {
 	committing, committed := false, false
+	var began time.Time
 	defer func() { // also if the function panics
 		c.advances.End(committed)
 		if !committing {
 			err := guard.Rollback(&c.supervisor.endless)
 			c.last.lostConnection = err != nil && !errors.Is(err, sql.ErrTxDone)
 		}
+		if c.last.called {
+			c.held.Store(int64(max(clock.Wall().Sub(began), 1)))
+		}
 	}()
 	if err := guard.Hold(c.supervisor.waiting, c.idleTimeout); err != nil {
 		return fmt.Errorf("lock the shard's fence row: %w", err)
 	}
-	began := clock.Wall()
+	began = clock.Wall()
 	c.last.called = true
 	if !c.mode.ReadOnly && !c.beside {
 		c.advances.Collect(c.shard)

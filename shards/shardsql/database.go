@@ -24,6 +24,7 @@ type database struct {
 	claims    *semaphore.Weighted
 	shares    *semaphore.Weighted // see headroom.go
 	jobs      share               // of schedules
+	slow      slowWork
 	// writer queues the shards at SQLite. It has one writer, and its busy handler polls, so shards that competed for the lock could
 	// starve each other.
 	writer *semaphore.Weighted

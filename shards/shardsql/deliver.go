@@ -200,18 +200,11 @@ func (d *delivery[T, E]) reportIfHanging(b *batch[E]) (stop func()) {
 	if d.failures.Count > 0 {
 		since = d.failures.Since
 	}
-	reported := make(chan struct{})
-	stopTimer := clock.AfterFunc(after, func() {
-		defer close(reported)
+	return reportUnlessStopped(after, func() {
 		if !b.isDone() {
 			d.shard.SetStall(d, reasonFailing, fmt.Sprintf("a send has not returned for over %v; check its receiver", after), since)
 		}
 	})
-	return func() {
-		if !stopTimer() {
-			<-reported
-		}
-	}
 }
 
 // settle follows a send, and marks what that has delivered.

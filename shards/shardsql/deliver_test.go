@@ -215,6 +215,44 @@ func TestAnOwnerThatIsPausedAfterItsTakeBeginsNoSend(t *testing.T) {
 	}, "a")
 }
 
+func TestTenantsThatAreSlowInsideTransactionsLeaveHalfOfThePool(t *testing.T) {
+	each(t, []target{postgres15}, func(t *testing.T, r *rig) {
+		owned, _ := r.own("w", 3)
+		db, entered, proceed := r.pool(2), make(chan struct{}, 2), make(chan struct{})
+		both := func(fn func(context.Context, *sql.Tx) error) (first, second <-chan error) {
+			return async(func() error { return shardsql.Do(t.Context(), db, owned[0], fn) }),
+				async(func() error { return shardsql.Do(t.Context(), db, owned[1], fn) })
+		}
+		first, second := both(func(context.Context, *sql.Tx) error {
+			time.Sleep(1100 * time.Millisecond)
+			return errWebhook
+		})
+		require.ErrorIs(t, errors.Join(<-first, <-second), errWebhook)
+		hang := func(context.Context, *sql.Tx) error {
+			entered <- struct{}{}
+			<-proceed
+			return nil
+		}
+		first, second = both(hang)
+		<-entered
+		r.awaitHealth("its transactions have been slow")
+		require.Empty(t, entered)
+		require.NoError(t, r.write(db, owned[2]))
+		close(proceed)
+		require.NoError(t, errors.Join(<-first, <-second))
+
+		for _, s := range owned[:2] {
+			require.NoError(t, errors.Join(r.write(db, s), r.write(db, s)))
+		}
+		entered, proceed = make(chan struct{}), make(chan struct{})
+		first, second = both(hang)
+		<-entered
+		<-entered // after two quick transactions, neither queues
+		close(proceed)
+		require.NoError(t, errors.Join(<-first, <-second))
+	})
+}
+
 func TestTwoThousandIdleTenantsRunFewTransactions(t *testing.T) {
 	var names []string
 	for i := range 2000 {

@@ -26,7 +26,9 @@ func (p *Pool[T]) Do(ctx context.Context, s *shards.Shard, fn func(context.Conte
 
 func (p *Pool[T]) do(ctx context.Context, s *shards.Shard, l label, options []Option, fn func(context.Context, T) error) error {
 	c := newCall(p.db, s, options)
-	return c.between(ctx, func(ctx context.Context) error { return p.transact(ctx, c, l, fn) })
+	return p.takingTurns(ctx, c, l, options, func() error {
+		return c.between(ctx, func(ctx context.Context) error { return p.transact(ctx, c, l, fn) })
+	})
 }
 
 // transact runs a transaction without regard to barriers.

@@ -74,3 +74,17 @@ func (s *supervisor) endLongWrite() {
 	}
 	s.called, s.long = time.Time{}, false
 }
+
+// reportUnlessStopped calls report after a while. stop waits for a report that has begun.
+func reportUnlessStopped(d time.Duration, report func()) (stop func()) {
+	reported := make(chan struct{})
+	stopTimer := clock.AfterFunc(d, func() {
+		defer close(reported)
+		report()
+	})
+	return func() {
+		if !stopTimer() {
+			<-reported
+		}
+	}
+}

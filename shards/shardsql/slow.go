@@ -1,0 +1,111 @@
+package shardsql
+
+import (
+	"cmp"
+	"context"
+	"sync/atomic"
+	"time"
+
+	lru "github.com/hashicorp/golang-lru/v2"
+
+	"github.com/weir-project/weir/shards"
+	"github.com/weir-project/weir/shards/internal/worker"
+)
+
+// A few shards whose transactions take seconds, or hang until a timeout, would keep all connections busy, and every other shard would wait
+// behind them. Work whose last transaction was slow therefore queues for half of the pool first, as jobs do for another half.
+//
+// Nothing tells beforehand that a transaction will be the first slow one, so enough of those at once can still fill the pool.
+// weir/_sql/slow.py has the same rules.
+
+const (
+	// slowAfter is for how long a slow transaction keeps its connection, from the call of its function.
+	slowAfter = time.Second
+	// quickRuns is the number of quick transactions in a row that end the queueing. One may only be an empty poll between two batches.
+	quickRuns = 2
+	// slowRemembered bounds the memory for shards that have left the worker.
+	slowRemembered = 1 << 16
+)
+
+// slowWork remembers which work is slow. That outlasts an ownership, because a handler that hangs is started again.
+type slowWork struct {
+	share share
+	// owed has the number of quick transactions that are still needed. It is nil until there is a slow one.
+	owed atomic.Pointer[lru.Cache[workID, int]]
+}
+
+// workID tells the loops of a shard apart, so that a quick one neither hides a slow one nor waits because of it.
+type workID struct{ group, shard, kind, name string }
+
+func (w *slowWork) has(id workID) bool {
+	owed := w.owed.Load()
+	return owed != nil && owed.Contains(id)
+}
+
+func (w *slowWork) note(id workID, took time.Duration) {
+	if took >= slowAfter {
+		if w.owed.Load() == nil {
+			owed, _ := lru.New[workID, int](slowRemembered) // fails only for a size below 1
+			w.owed.CompareAndSwap(nil, owed)
+		}
+		w.owed.Load().Add(id, quickRuns)
+	} else if owed := w.owed.Load(); owed != nil {
+		if n, found := owed.Peek(id); n > 1 {
+			owed.Add(id, n-1)
+		} else if found {
+			owed.Remove(id)
+		}
+	}
+}
+
+// takingTurns calls transact, after a wait for its turn if the work has been slow. Jobs have taken theirs, and a request has a client who waits.
+func (p *Pool[T]) takingTurns(ctx context.Context, c *call, l label, options []Option, transact func() error) error {
+	if l.kind == "every" || worker.ActionOf(ctx) != nil || inRequest(ctx) {
+		return transact()
+	}
+	slow, id := &c.link.slow, workID{c.shard.Work().Group, c.shard.Work().Shard, l.kind, l.name}
+	if slow.has(id) && p.db.Stats().MaxOpenConnections > 0 {
+		t := &turn{share: &slow.share}
+		if err := p.awaitTurn(ctx, c, t, l.kind != "do", options); err != nil {
+			return err
+		}
+		defer t.release()
+	}
+	err := transact()
+	// A paused process has lost its lease, and says nothing about the work.
+	if took := time.Duration(c.held.Load()); took > 0 && (took < slowAfter || c.shard.Check() == nil) {
+		slow.note(id, took)
+	}
+	return err
+}
+
+// awaitTurn counts as sleep, and is reported as a wait for a connection is. A loop arrives at barriers meanwhile.
+func (p *Pool[T]) awaitTurn(ctx context.Context, c *call, t *turn, inLoop bool, options []Option) error {
+	if !inLoop {
+		defer c.shard.BeginLoop()()
+	}
+	waiting, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(c.shard.Lasting(), cancel)()
+	since := c.shard.Worker().Node.Elapsed()
+	defer c.shard.ClearStall(t)
+	defer reportUnlessStopped(stallAfter, func() {
+		const detail = "its transactions have been slow, so it waits with other such shards for half of the pool; move slow calls out of them"
+		c.shard.SetStall(t, errDatabaseWait.Error(), detail, since)
+	})()
+	for waiting.Err() == nil {
+		var asked bool
+		var barrier <-chan struct{}
+		if inLoop && !c.noArrival {
+			asked, barrier = c.shard.Asked()
+		}
+		if asked {
+			if err := p.arrive(ctx, (*shards.Shard)(c.shard), options); err != nil {
+				return err
+			}
+		} else if t.take(waiting, c.shard, halfOf(p.db, c.link.dialect()), barrier) {
+			return nil
+		}
+	}
+	return cmp.Or(c.shard.Check(), ctx.Err(), errNoTimeLeft)
+}
