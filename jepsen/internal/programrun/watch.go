@@ -54,6 +54,7 @@ func (r *run) sample(ctx context.Context) error {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.markStarved(s.At)
 	lags := r.addWaitsOfTenants(&s, newest)
 	if count := newest[checkpoints]; r.program.Has("checkpoints") && (count != r.checkpoints || len(r.samples) == 0) {
 		r.checkpoints, r.barrierDue[checkpointClient] = count, s.At+time.Second
@@ -97,7 +98,8 @@ func (r *run) addWaitsOfTenants(s *checker.ProgramSample, newest map[work]int64)
 			t.unhealthy, t.unwatched, t.parked = false, false, false
 		}
 		for _, w := range waits {
-			w.Healthy, w.Hidden = !t.unhealthy, t.parked || (t.unwatched && w.Kind == checker.WaitOfEvent)
+			w.Healthy = !t.unhealthy && !t.isStarved(w, s.At)
+			w.Hidden = t.parked || (t.unwatched && w.Kind == checker.WaitOfEvent)
 			s.Waits = append(s.Waits, w)
 			if w.Kind == checker.WaitOfEvent {
 				lags[key] = max(lags[key], (s.At - w.Due).Seconds())

@@ -49,10 +49,20 @@ func startWorkers(ctx context.Context, r *run) (*workers, error) {
 	return w, err
 }
 
+func inPython(features []string) bool {
+	return slices.Contains(features, "python") || slices.Contains(features, "asyncio")
+}
+
+func (w *workers) isPython(p *cluster.Process) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return inPython(w.features[p])
+}
+
 // install writes the script that the worker's next start runs.
 func (w *workers) install(p *cluster.Process, features []string) error {
 	command := w.run.GoWorker
-	if slices.Contains(features, "python") || slices.Contains(features, "asyncio") {
+	if inPython(features) {
 		command = w.run.PythonWorker
 	}
 	script := []string{"exec"}

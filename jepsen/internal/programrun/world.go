@@ -53,6 +53,8 @@ type tenant struct {
 	troubles map[string]bool
 	// unhealthy and unwatched outlast the troubles, until the tenant has caught up.
 	unhealthy, unwatched, parked bool
+	// Until these times, all its work or its jobs may wait for other tenants; see pools.go.
+	starvedUntil, jobsStarvedUntil time.Duration
 	// events are indexes of world.events.
 	events []int
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -45,6 +46,9 @@ func (a *app) handle(ctx context.Context, s *shards.Shard) error {
 	if err := o.failure(); err != nil {
 		return err
 	}
+	if err := o.noteOwner(); err != nil {
+		return err
+	}
 	if a.has("slow-start") {
 		sleep.For(ctx, time.Second)
 		defer time.Sleep(time.Second)
@@ -65,6 +69,15 @@ func (a *app) handle(ctx context.Context, s *shards.Shard) error {
 	return shardsql.Together(ctx, s, loops...)
 }
 
+// noteOwner tells the harness which worker's pool serves the shard's keys.
+func (o *owner) noteOwner() (err error) {
+	const keys = 24
+	for key := o.first; key == o.first || key < keys; key += cmp.Or(o.shard.Count(), keys) {
+		err = errors.Join(err, os.WriteFile(fmt.Sprint("owner-", key), []byte(o.name), 0o600))
+	}
+	return err
+}
+
 func exists(file string) bool {
 	_, err := os.Stat(file)
 	return err == nil
@@ -79,13 +92,33 @@ func (o *owner) failure() error {
 	return nil
 }
 
+// hold tells the harness that a troubled transaction keeps its connection for a time. Without the file, that only excuses less.
+func (o *owner) hold(source, which string, d time.Duration) {
+	file, end := fmt.Sprintf("holds-%s-%s-%d-%s", o.name, source, o.first, which), time.Now().Add(d)
+	_ = errors.Join(os.WriteFile(file, nil, 0o600), os.Chtimes(file, end, end))
+}
+
+func (o *owner) holdSlowly(source string, d time.Duration) {
+	which := "first"
+	if _, again := o.wasSlow.LoadOrStore(fmt.Sprint(source, o.shard.Keys(), o.first), true); again {
+		which = "again"
+	}
+	o.hold(source, which, d)
+}
+
 // call stands for what a batch or a job does outside the store, such as calling a webhook.
-func (o *owner) call(ctx context.Context, usual time.Duration) error {
+func (o *owner) call(ctx context.Context, source string, usual time.Duration) error {
 	if o.suffers("slow") {
 		usual = 2500 * time.Millisecond
+		if source != "deliver" {
+			o.holdSlowly(source, usual)
+		}
 	}
 	sleep.For(ctx, usual)
 	for ctx.Err() == nil && (o.suffers("hang") || o.suffers("hang-many")) {
+		if source != "deliver" {
+			o.hold(source, "first", 500*time.Millisecond)
+		}
 		sleep.For(ctx, 100*time.Millisecond)
 	}
 	if exists("flaky") && rand.IntN(50) == 0 {
@@ -97,9 +130,10 @@ func (o *owner) call(ctx context.Context, usual time.Duration) error {
 // work makes the call inside a transaction, unless a send has made it.
 func (o *owner) work(ctx context.Context, tx *sql.Tx, source string, usual time.Duration) (err error) {
 	if source != "deliver" {
-		err = o.call(ctx, usual)
+		err = o.call(ctx, source, usual)
 	}
 	if err == nil && o.suffers("slow-commit") {
+		o.holdSlowly(source, 1500*time.Millisecond)
 		return execute(ctx, tx, "INSERT INTO slow_commits VALUES (1)")
 	}
 	return err
@@ -184,7 +218,7 @@ func (o *owner) deliver(ctx context.Context) error {
 		return o.read(ctx, tx, "deliver", "SELECT n, n, k, '' FROM deliveries WHERE %s ORDER BY n LIMIT 100", o.mine)
 	}
 	send := func(ctx context.Context, events []event) error {
-		if err := o.call(ctx, workTime); err != nil {
+		if err := o.call(ctx, "deliver", workTime); err != nil {
 			return err
 		}
 		for i, e := range events {

@@ -17,6 +17,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -30,6 +31,8 @@ type app struct {
 	name, sockets string
 	features      []string
 	db, second    *sql.DB
+	// wasSlow has the loops that have had a slow transaction in this process.
+	wasSlow sync.Map
 }
 
 func (a *app) has(feature string) bool { return slices.Contains(a.features, feature) }

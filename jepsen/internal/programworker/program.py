@@ -14,6 +14,7 @@ import time
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta, timezone
+from pathlib import Path
 from typing import Any
 
 import psycopg
@@ -25,6 +26,7 @@ import weir.sql
 NAME, SOCKETS, *FEATURES = sys.argv[1:]
 TASKS = "asyncio" in FEATURES
 LOOPS = ("poll", "deliver", "consume", "every", "loop")
+KEYS = 24
 POLL_INTERVAL = 0.5
 WORK_TIME = 0.04
 
@@ -44,6 +46,7 @@ def open_database(name: str) -> Any:
 
 
 db, second = open_database("app"), open_database("second")
+were_slow: set[tuple[str, str]] = set()
 
 
 def finish(step: Step) -> Callable[..., Any]:
@@ -131,11 +134,24 @@ class Owner:
         if self.suffers("fail") or os.path.exists(f"broken-{NAME}"):
             raise RuntimeError("the harness makes this fail")
 
-    async def call(self, usual: float) -> None:
+    def hold(self, source: str, which: str, seconds: float) -> None:
+        file, end = Path(f"holds-{NAME}-{source}-{self.shard.name}-{which}"), time.time() + seconds
+        file.touch()
+        os.utime(file, (end, end))
+
+    def hold_slowly(self, source: str, seconds: float) -> None:
+        self.hold(source, "again" if (source, self.mine) in were_slow else "first", seconds)
+        were_slow.add((source, self.mine))
+
+    async def call(self, source: str, usual: float) -> None:
+        if self.suffers("slow") and source != "deliver":
+            self.hold_slowly(source, 2.5)
         await sleep(2.5 if self.suffers("slow") else usual)
         while self.suffers("hang") or self.suffers("hang-many"):
             if self.shard.stopping.is_set():
                 raise TimeoutError("the call was given up")
+            if source != "deliver":
+                self.hold(source, "first", 0.5)
             await sleep(0.1)
         if os.path.exists("flaky") and random.random() < 0.02:
             raise RuntimeError("the harness makes this fail")
@@ -143,8 +159,9 @@ class Owner:
 
     async def work(self, tx: Any, source: str, usual: float) -> None:
         if source != "deliver":
-            await self.call(usual)
+            await self.call(source, usual)
         if self.suffers("slow-commit"):
+            self.hold_slowly(source, 1.5)
             await result(tx.execute("INSERT INTO slow_commits VALUES (1)"))
 
     async def read(self, tx: Any, source: str, query: str) -> list[Event]:
@@ -190,7 +207,7 @@ class Owner:
                 tx, "deliver", f"SELECT n, n, k, '' FROM deliveries WHERE {self.mine} ORDER BY n LIMIT 100")
 
         async def send(events: list[Event]) -> None:
-            await self.call(WORK_TIME)
+            await self.call("deliver", WORK_TIME)
             for accepted, event in enumerate(events):
                 if accepted and os.path.exists("flaky"):
                     raise weir.sql.PartlySent(accepted)
@@ -275,6 +292,8 @@ class Owner:
 async def handle(shard: weir.Shard) -> None:
     owner = Owner(shard)
     owner.check()
+    for key in range(int(shard.name), KEYS, shard.count) if shard.count else [int(shard.name)]:
+        Path(f"owner-{key}").write_text(NAME, encoding="utf-8")
     loops = [finish(getattr(owner, name)) for name in FEATURES if name in LOOPS]
     delay = 1 if "slow-start" in FEATURES else 0
     await sleep(delay)

@@ -1,0 +1,69 @@
+package programrun
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/weir-project/weir/jepsen/internal/checker"
+)
+
+// No default can tell beforehand that a transaction will hang, or will be its loop's first slow one. If such transactions hold all of a
+// worker's pool, its other tenants wait, and if they are jobs and hold half of it, so do its other jobs. docs/internals/availability.md
+// states that limit. Transactions that follow a slow one count for no more than the half of the pool that Weir gives them.
+//
+// The program itself says when the limit is reached. A troubled transaction has a file holds-WORKER-SOURCE-KEY-first, or -again if it
+// follows a slow one, whose time of modification is when it ends. A handler writes its worker's name into owner-KEY when it starts.
+
+// afterFullPool is the time in which the queue for a pool has to drain.
+const afterFullPool = 3 * time.Second
+
+// markStarved finds the tenants whose events or jobs wait within that limit. Health still has to report them.
+func (r *run) markStarved(now time.Duration) {
+	for _, p := range r.cluster.Agents {
+		size := 8
+		if r.program.Has("small-pool") {
+			size = 2
+		}
+		usable := size
+		if !r.workers.isPython(p) {
+			usable -= size / 8 // Go keeps these for claims
+		}
+		first, again, firstJobs := r.holdersAt(p.Name)
+		isFull := first+min(again, size/2) >= usable
+		if !isFull && firstJobs < size/2 {
+			continue
+		}
+		for key, t := range r.tenants {
+			if owner, _ := os.ReadFile(r.path(fmt.Sprint("owner-", key))); string(owner) != p.Name {
+				continue
+			}
+			t.jobsStarvedUntil = now + afterFullPool
+			if isFull {
+				t.starvedUntil = now + afterFullPool
+			}
+		}
+	}
+}
+
+func (r *run) holdersAt(worker string) (first, again, firstJobs int) {
+	files, _ := filepath.Glob(r.path("holds-" + worker + "-*")) // the pattern is valid
+	for _, file := range files {
+		switch info, err := os.Stat(file); {
+		case err != nil || time.Since(info.ModTime()) > 0:
+		case strings.HasSuffix(file, "-again"):
+			again++
+		case strings.Contains(info.Name(), "-"+checker.PeriodSource+"-"):
+			first, firstJobs = first+1, firstJobs+1
+		default:
+			first++
+		}
+	}
+	return first, again, firstJobs
+}
+
+func (t *tenant) isStarved(w checker.Wait, now time.Duration) bool {
+	return now < t.starvedUntil || (w.Kind == checker.WaitOfPeriod && now < t.jobsStarvedUntil)
+}
