@@ -4,7 +4,9 @@ import asyncio
 import dataclasses
 import threading
 import time
-from contextlib import contextmanager
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, contextmanager
+from functools import partial
 
 import pytest
 from sql_fixtures import Store, connect_async, health_of
@@ -12,6 +14,7 @@ from sql_fixtures import Store, connect_async, health_of
 import weir
 import weir.sql
 from weir._shard import LAPSE, ownership_of
+from weir._sql import slow
 from weir.testing import eventually
 
 on_sqlite = pytest.mark.parametrize("store", ["sqlite3"], indirect=True)
@@ -142,6 +145,37 @@ def test_eight_hanging_webhooks_hold_up_nobody_else(postgres, weir_cluster, styl
     finally:
         recovered.set()
     eventually(lambda: store.values() == [101])
+
+
+def test_tenants_that_are_slow_inside_transactions_leave_half_of_the_pool(postgres, monkeypatch):
+    monkeypatch.setattr("weir._sql.slow.SLOW_AFTER", 0.1)
+    monkeypatch.setattr("weir._sql.slow.STALL_AFTER", 0.0)
+    db, entered, proceed = weir.sql.Database(postgres.connect, 2), [], threading.Event()
+    shards = [postgres.shard(1, name, 0) for name in ("a", "b", "good")]
+
+    def hang_after_a_slow_batch(shard, tx):
+        entered.append(shard)
+        proceed.wait(0.15 if entered.count(shard) == 1 else 30)
+        return 1
+
+    with closing(db), ThreadPoolExecutor() as threads:
+        polls = [threads.submit(db.poll, shard, partial(hang_after_a_slow_batch, shard)) for shard in shards[:2]]
+        try:
+            eventually(lambda: len(entered) == 3 and any(map(waits_for_a_turn, shards)))
+            db.run(shards[2], lambda tx: tx.execute(postgres.insert(1)))
+            assert len(entered) == 3
+            proceed.set()
+            eventually(lambda: not any(postgres.group in key for key in slow._owed.copy()))
+        finally:
+            proceed.set()
+            for shard in shards:
+                shard.stopping.set()
+        assert [poll.result() for poll in polls] == [None, None]
+
+
+def waits_for_a_turn(shard):
+    stall = ownership_of(shard).stall()
+    return stall and "have been slow" in stall.detail
 
 
 def test_two_thousand_idle_tenants_look_once_and_are_woken(postgres):

@@ -28,6 +28,8 @@ Tracer = Callable[["Shard", Transaction], AbstractContextManager[object]]
 
 # A poll reaches its transaction through `run`, which a subclass may override, so no argument can carry this.
 _next: ContextVar[Transaction | None] = ContextVar("weir_next_transaction", default=None)
+# The kind and the name of the block that `labeled` has opened.
+current_work = ContextVar("weir_current_work", default=("do", ""))
 
 
 @contextmanager
@@ -35,10 +37,13 @@ def labeled(kind: str, name: str = "") -> Iterator[Transaction]:
     """Describes the next transaction of the block."""
     transaction = Transaction(kind, name)
     _next.set(transaction)
+    outer = current_work.get()
+    current_work.set((kind, name))
     try:
         yield transaction
     finally:
         _next.set(None)
+        current_work.set(outer)
 
 
 def traced(tracer: Tracer | None, shard: "Shard") -> AbstractContextManager[None]:

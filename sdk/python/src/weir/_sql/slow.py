@@ -1,0 +1,96 @@
+"""Lets work whose last transaction was slow queue for half of the pool. Go's shardsql/slow.go explains why."""
+
+import math
+import threading
+from collections.abc import Callable, Hashable, Iterator
+from contextlib import ExitStack, contextmanager
+from weakref import WeakKeyDictionary
+
+from weir._arrival import at_barrier, in_checkpoint
+from weir._calls import in_call
+from weir._lease import now
+from weir._shard import Shard, ownership_of, participant_of
+from weir._sql.polling import current_loop
+from weir._sql.share import Share, Turn, half_of
+from weir._sql.waits import Waits
+from weir._trace import current_work
+
+# For how long a slow transaction keeps its connection, from the start of its block.
+SLOW_AFTER = 1.0
+# The number of quick transactions in a row that end the queueing. One may only be an empty poll between two batches.
+QUICK_RUNS = 2
+# Bounds the memory for shards that have left the worker.
+REMEMBERED = 1 << 16
+STALL_AFTER = 3.0
+STALL = ("its transactions have been slow, so it waits with other such shards for half of the pool; move slow calls "
+         "out of them")
+IN_LOOPS = ("poll", "consume", "take", "mark")
+
+_lock = threading.Lock()
+# The quick transactions that are still needed. That outlasts an ownership, since a handler that hangs is started again.
+_owed: dict[Hashable, int] = {}
+# By the pool's share for jobs, which stands for the pool.
+_shares: WeakKeyDictionary[Share, Share] = WeakKeyDictionary()
+
+
+class Work:
+    """The transactions of one loop of a shard, or all those outside its loops, at one database."""
+
+    def __init__(self, shard: Shard, database: Hashable) -> None:
+        kind, name = current_work.get()
+        self._shard = shard
+        self._key = (database, shard.group, shard.name, kind, name)
+        self._in_loop = kind in IN_LOOPS
+        # Jobs have taken their turn, and a request has a client who waits.
+        is_action = at_barrier.get() or in_checkpoint.get()
+        self._counts = kind not in ("every", "once") and not is_action and (self._in_loop or in_call.get())
+
+    def is_slow(self) -> bool:
+        return bool(self._counts and _owed and self._key in _owed)
+
+    def note(self, took: float) -> None:
+        is_slow = took >= SLOW_AFTER
+        if not (self._counts if is_slow else self.is_slow()):
+            return
+        if ownership_of(self._shard).loss():  # a paused process has lost its lease, and says nothing about the work
+            return
+        with _lock:
+            owed = _owed.pop(self._key, 0)
+            if is_slow or owed > 1:
+                _owed[self._key] = QUICK_RUNS if is_slow else owed - 1
+            if len(_owed) > REMEMBERED:
+                del _owed[next(iter(_owed))]
+
+    @contextmanager
+    def turn(self, jobs: Share, pool_size: float, waits: Waits) -> Iterator[None]:
+        """The wait counts as sleep, and a loop arrives at barriers meanwhile. A stop ends it, for a last commit."""
+        with ExitStack() as held:
+            if pool_size < math.inf:
+                with _lock:
+                    share = _shares.setdefault(jobs, Share())
+                with self._waiting(waits) as (woken, arrive):
+                    self._take(held, Turn(share, self._shard, woken), half_of(pool_size, ""), arrive)
+            yield
+
+    def _take(self, held: ExitStack, turn: Turn, size: int, arrive: Callable[[], bool] | None) -> None:
+        participant = participant_of(self._shard)
+
+        def is_asked() -> bool:
+            return arrive is not None and participant.is_asked_by(participant.barriers.newest)
+
+        while not held.enter_context(turn.take(size, is_asked)) and arrive and not self._shard.stopping.is_set():
+            held.close()
+            arrive()
+
+    @contextmanager
+    def _waiting(self, waits: Waits) -> Iterator[tuple[threading.Event, Callable[[], bool] | None]]:
+        shard, ownership = self._shard, ownership_of(self._shard)
+        with ExitStack() as waiting:
+            ownership.set_stall(self, "SHARD_DATABASE_WAIT", STALL, now(), STALL_AFTER)
+            waiting.callback(ownership.clear_stall, self)
+            if not (loop := current_loop.get() if self._in_loop else None):
+                loop = waits.event(), None
+                waiting.enter_context(shard.stopping.also_setting(loop[0]))
+                waiting.enter_context(participant_of(shard).signal.also_setting(loop[0]))
+                waiting.callback(ownership.awake_loops.discard, loop[0])
+            yield loop
