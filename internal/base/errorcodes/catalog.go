@@ -708,7 +708,7 @@ var catalog = []section{
 		},
 		{
 			"SHARD_TX_FAILING",
-			"A shard's transactions have kept failing for 30 s, without a commit in between.",
+			"A shard's transactions have kept failing for 30 s, without a commit in between, or the sends of its outbox fail or hang.",
 			"Fix the cause of the quoted error. If that error is harmless, see [which errors count](shards/sql.md#errors).",
 		},
 		{
