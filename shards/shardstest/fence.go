@@ -20,7 +20,7 @@ type Fence struct {
 	Claim func(ctx context.Context, keys shards.Keys, token uint64) error
 	// Write stores a value in one of the shard's buckets. It must fail if the token is stale.
 	Write func(ctx context.Context, keys shards.Keys, token uint64, bucket, value int) error
-	// Read returns the value that was last stored in a bucket.
+	// Read returns the value that was last stored in a bucket. If Write stores it in several places, return the highest of them.
 	Read func(ctx context.Context, bucket int) (int, error)
 
 	// Commit stores a value as the result of a barrier's action, and Committed returns the last such value. The barrier has no arrivals.
@@ -142,13 +142,23 @@ func (c *fenceCheck) resizes(ctx context.Context) {
 func (c *fenceCheck) takeOver(ctx context.Context, stale, current owner, bucket int) {
 	c.write(ctx, stale, bucket)
 	c.claim(ctx, current)
+	c.checkKept(ctx, current, bucket)
 	c.writeStale(ctx, stale, current, bucket)
 	c.write(ctx, current, bucket)
 	if c.err == nil {
 		_ = c.Claim(ctx, stale.keys, stale.token) // it may fail or do nothing; the writes show whether it did harm
 	}
+	c.checkKept(ctx, stale, bucket)
 	c.writeStale(ctx, stale, current, bucket)
 	c.write(ctx, current, bucket)
+}
+
+// checkKept follows a write and a claim.
+func (c *fenceCheck) checkKept(ctx context.Context, claimant owner, bucket int) {
+	if stored := c.read(ctx, bucket); stored != c.value {
+		c.advice = "a claim must change only the token, or each move loses the shard's progress"
+		c.fail("the claim of %s has changed the value of bucket %d from %d to %d", claimant, bucket, c.value, stored)
+	}
 }
 
 func (c *fenceCheck) claim(ctx context.Context, o owner) {

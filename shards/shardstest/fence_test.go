@@ -46,6 +46,9 @@ func memoryFence(buckets int, bug string) Fence {
 				if lower(token, tokens[slot(keys, bucket)]) && bug != "unconditional claim" {
 					return errStale
 				}
+				if bug == "claim erases" {
+					delete(values, bucket)
+				}
 				if bug != "no claim" {
 					tokens[slot(keys, bucket)] = token
 				}
@@ -95,6 +98,7 @@ func TestBrokenFencesFailWithAdvice(t *testing.T) {
 		"unconditional claim":    "a stale owner: .* has written to bucket 0 after .*unless a higher one",
 		"write before the check": "a stale owner: .* has written to bucket 0 after",
 		"silent rejection":       "a stale owner: .* reported success; return an error",
+		"claim erases":           "a stale owner: the claim of .* from 3 to 0; a claim must change only the token",
 		"doubles":                "neighbouring tokens: .*tonumber.*FormatToken",
 		"32 bits":                "a restore of the cluster: .*all 64 bits",
 		"unpadded text":          "a token with more digits: .*FormatToken",

@@ -19,6 +19,8 @@ def memory_fence(buckets, bug=""):
         for bucket in keys.buckets(buckets):
             if is_stale(keys, token, bucket) and bug != "unconditional claim":
                 raise weir.Fenced
+            if bug == "claim erases":
+                values[bucket] = 0
             if bug != "no claim":
                 tokens[slot(keys, bucket)] = token
 
@@ -55,6 +57,7 @@ def test_a_correct_fence_passes_once(buckets):
     ("unconditional claim", "a stale owner: .* has written to bucket 0 after .*unless a higher one"),
     ("write before the check", "a stale owner: .* has written to bucket 0 after"),
     ("silent rejection", "a stale owner: .* reported success; raise weir.Fenced"),
+    ("claim erases", "a stale owner: the claim of .* from 3 to 0; a claim must change only the token"),
     ("doubles", "neighbouring tokens: .*tonumber.*format_token"),
     ("32 bits", "a restore of the cluster: .*all 64 bits"),
     ("unpadded text", "a token with more digits: .*format_token"),

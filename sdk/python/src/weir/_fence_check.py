@@ -44,7 +44,7 @@ def check_fence(
     - `buckets` is the total for `Keys.buckets`. Use 1 for named shards, or a group that is never resized.
     - `claim(keys, token)` stores the token for all the shard's keys, unless a higher one is there.
     - `write(keys, token, bucket, value)` stores a value, and must raise if the token is stale.
-    - `read(bucket)` returns the value that was last stored.
+    - `read(bucket)` returns the value that was last stored, or the highest if `write` stores it in several places.
     - `commit(barrier, value)` stores the result of an action, and `committed()` returns the last one. The barrier has
       no arrivals. Omit both if the group has no action.
 
@@ -125,12 +125,20 @@ class _Shards(_Check):
         """Checks that the claim alone shuts the stale owner out, and that it cannot claim the bucket back."""
         self.write_current(stale, bucket)
         self.claim_current(current)
+        self.check_kept(current, bucket)
         self.write_stale(stale, current, bucket)
         self.write_current(current, bucket)
         with contextlib.suppress(Exception):  # it may fail or do nothing; the writes show whether it did harm
             self.claim(stale.keys, stale.token)
+        self.check_kept(stale, bucket)
         self.write_stale(stale, current, bucket)
         self.write_current(current, bucket)
+
+    def check_kept(self, claimant: _Owner, bucket: int) -> None:
+        if (stored := self.read(bucket)) != self.value:
+            self.advice = "a claim must change only the token, or each move loses the shard's progress"
+            self.fail(f"the claim of {claimant} has changed the value of bucket {bucket} from {self.value} "
+                      f"to {stored!r}")
 
     def claim_current(self, owner: _Owner) -> None:
         with self.must_succeed(f"{owner} is the newest owner, but its claim has failed"):

@@ -195,7 +195,7 @@ func (d *definition) rules() [][2]string {
 }
 
 func (d *definition) interval() [][2]string {
-	every := ""
+	every := "0s"
 	if d.CheckpointEvery != nil && *d.CheckpointEvery != 0 {
 		every = time.Duration(*d.CheckpointEvery).String()
 	}

@@ -135,6 +135,9 @@ func (c *groupBarrier) wait(x *call.Call, opened *weirv1.GroupBarrier) error {
 		return x.JSON(row)
 	}
 	x.Note("barrier %s of group %s has completed with %s", c.Name, c.Group, call.Count(len(row.Arrivals), "shard"))
+	if !b.GetBegun() && !b.GetCheckpoint() {
+		x.Note("no action has run, because the workers have none for barriers; a checkpoint needs --checkpoint and a new name")
+	}
 	g := show.NewGrid("SHARD")
 	for _, a := range row.Arrivals {
 		g.Add(a.Shard)
