@@ -33,7 +33,14 @@ func (l *lake) fence() shardstest.Fence {
 			return l.newWriter(shards.FormatToken(token)).stage(ctx, file{Bucket: bucket, Last: offsetOf(value)})
 		},
 		Read: func(ctx context.Context, bucket int) (int, error) {
-			return valueOf(redis.String(l.do(ctx, "HGET", key("state", bucket), "offset")))
+			offset, err := valueOf(redis.String(l.do(ctx, "HGET", key("state", bucket), "offset")))
+			if err != nil {
+				return 0, err
+			}
+			// A write also stages a file, which a stale owner must not do either.
+			const lastStaged = "return redis.call('XREVRANGE', KEYS[1], '+', '-', 'COUNT', 1)[1][1]"
+			staged, err := valueOf(redis.String(l.do(ctx, "EVAL", lastStaged, 1, key("staged", bucket))))
+			return max(offset, staged), err
 		},
 		Commit: func(ctx context.Context, b shards.Barrier, value int) error {
 			w := l.newWriter(shards.FormatToken(1))
