@@ -176,11 +176,8 @@ func (j *job[T]) step(ctx context.Context) (busy bool, err error) {
 		return j.begin(ctx)
 	}
 	j.noteUse() // an earlier owner may have ended before it could
-	if j.next.Start.UnixMilli() != start {
-		if j.next, err = j.periodFrom(start); err != nil {
-			return false, err
-		}
-		j.length = j.usualLength(j.next)
+	if err := j.lookUpNext(start); err != nil {
+		return false, err
 	}
 	// The first reading takes no turn, or a new owner would not know that it is late. A test's clock needs no connection.
 	fresh := j.now == 0 || !testTime.IsZero()
@@ -213,12 +210,33 @@ func (j *job[T]) runInTurn(ctx context.Context) (busy bool, err error) {
 		j.planSleep()
 		return false, nil
 	}
-	j.watch.setRunning(true)
-	defer j.watch.setRunning(false)
+	return j.runNext(context.WithValue(ctx, jobKey{}, true))
+}
+
+func (j *job[T]) runNext(ctx context.Context) (committed bool, err error) {
 	period := j.next
-	return j.advance(context.WithValue(ctx, jobKey{}, true), period.End.UnixMilli(), 1, func(ctx context.Context, tx T) error {
-		return j.fn(ctx, tx, period)
-	})
+	j.watch.setRunning(true)
+	committed, err = j.advance(ctx, period.End.UnixMilli(), 1, func(ctx context.Context, tx T) error { return j.fn(ctx, tx, period) })
+	j.watch.setRunning(false)
+	if !committed {
+		return false, err
+	}
+	if err := j.lookUpNext(period.End.UnixMilli()); err != nil {
+		return false, err
+	}
+	j.noteNext() // a barrier may precede the next step
+	return true, nil
+}
+
+// lookUpNext asks the calendar only when the position has changed, so that a period's end cannot recede while the schedule waits for it.
+func (j *job[T]) lookUpNext(start int64) (err error) {
+	if j.next.Start.UnixMilli() != start {
+		j.next, err = j.periodFrom(start)
+		if err == nil {
+			j.length = j.usualLength(j.next)
+		}
+	}
+	return err
 }
 
 func (j *job[T]) takeTurn(ctx context.Context) bool {
