@@ -51,5 +51,10 @@ func TestOnceCommitsEachCheckpointOnceAndInOrder(t *testing.T) {
 		require.ErrorContains(t, writeOnce(ctx, r.db, owned[1], "interval-70"), "BARRIER_ONCE_MISUSED")
 		require.ErrorContains(t, shardsql.Tx(ctx, r.db, owned[1], func(*sql.Tx) error { return nil }), "BARRIER_ACTION_UNRECORDED")
 		require.NoError(t, owned[1].Check())
+
+		ctx = r.attemptOf(owned[0], "stopping")
+		worker.ActionOf(ctx).Token = 90
+		require.NoError(t, writeOnce(ctx, r.db, owned[0], "stopping"))
+		require.ErrorContains(t, commit(owned[1], "canceled by force", 80), "FENCED")
 	})
 }

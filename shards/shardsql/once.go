@@ -21,7 +21,7 @@ import (
 // If the database has restarted or failed over since a shard began to work there, it may have lost commits that the arrivals describe.
 // Once then fails without calling fn, the barrier is canceled, and the shards start again.
 //
-// For a checkpoint, Once also refuses an action whose token is below one that has committed. The interval's checkpoints share one record.
+// Once also refuses an action whose token is below one that has committed. The interval's checkpoints share one record.
 //
 // Call it from [shards.Config.OnBarrier] or OnCheckpoint, with that function's arguments, and at most once for each database. Return its
 // error, also [ErrCommitUnknown]: the action is then called again, and finds out from the record whether the transaction has committed.
@@ -95,7 +95,7 @@ func recordAction(ctx context.Context, owner *sqlfence.Owner, tx sqlfence.Tx, ac
 		record = owner.RecordInterval
 	}
 	result, err := record(ctx, tx, action.Name, action.Instance, action.Attempt)
-	if err == nil && action.Checkpoint && result == sqlfence.RecordNew {
+	if hasToken := action.Token != 0; err == nil && hasToken && result == sqlfence.RecordNew {
 		err = owner.RaiseActionToken(ctx, tx, action.Token, action.Attempt)
 	}
 	return result, err

@@ -77,7 +77,7 @@ func (o *Owner) RecordBarrier(ctx context.Context, tx Tx, name string, instance,
 	return record, err
 }
 
-// The rows that all checkpoints of a group share. No name of a barrier begins with a space.
+// The rows that several actions of a group share. No name of a barrier begins with a space.
 const (
 	intervalRow = " interval"
 	tokenRow    = " token"
@@ -98,8 +98,8 @@ func (o *Owner) RecordInterval(ctx context.Context, tx Tx, name string, instance
 	return record, err
 }
 
-// RaiseActionToken fails if the action of a checkpoint has committed with a higher token. The fence of the shards cannot tell, because a
-// canceled action may still run on a current owner.
+// RaiseActionToken fails if an action has committed with a higher token. The fence of the shards cannot tell, because the action of a
+// canceled checkpoint may still run on a current owner.
 func (o *Owner) RaiseActionToken(ctx context.Context, tx Tx, token uint64, attempt int64) error {
 	record, err := o.record(ctx, tx, tokenRow, int64(token), attempt, recordStep{checkpointRaise, RecordNew})
 	if err == nil && record == 0 {
@@ -108,7 +108,7 @@ func (o *Owner) RaiseActionToken(ctx context.Context, tx Tx, token uint64, attem
 	return err
 }
 
-var errStaleAction = errors.New("FENCED: the action of a later checkpoint has committed in this database, so this one must not")
+var errStaleAction = errors.New("FENCED: the action of a later barrier or checkpoint has committed in this database, so this one must not")
 
 func secondOnce(name string) error {
 	return fmt.Errorf("%w: the action of barrier %q has already called Once for this database, so a second function would never run; "+

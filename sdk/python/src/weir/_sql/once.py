@@ -11,7 +11,7 @@ from weir._sql.dialects import Link, MySQL, unreadable
 from weir._sql.failures import Failure, classify
 
 MISUSED = "BARRIER_ONCE_MISUSED"
-# The rows that all checkpoints of a group share. No name of a barrier begins with a space.
+# The rows that several actions of a group share. No name of a barrier begins with a space.
 INTERVAL_ROW, TOKEN_ROW = " interval", " token"
 
 
@@ -61,7 +61,7 @@ def record(link: Link, barrier: Barrier) -> bool:
             return False
         if not (facts.is_of_interval and link.execute(sql.CHECKPOINT_RAISE, **values) == 1):
             return _meet_other(link, barrier, values)
-    if facts.is_checkpoint:
+    if barrier.token:
         _raise_token(link, barrier)
     return True
 
@@ -91,4 +91,5 @@ def _raise_token(link: Link, barrier: Barrier) -> None:
 
 
 def _stale() -> WeirError:
-    return WeirError("FENCED", "the action of a later checkpoint has committed in this database, so this one must not")
+    return WeirError("FENCED", "the action of a later barrier or checkpoint has committed in this database, so this "
+                     "one must not")
