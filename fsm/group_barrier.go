@@ -121,7 +121,8 @@ func (d *data) groupBarriersFrom(newest BarrierKey) iter.Seq[Barrier] {
 	}
 }
 
-// GroupBarrierNamed returns the newest barrier of that name. Only a canceled barrier can have a later namesake.
+// GroupBarrierNamed returns the newest barrier of that name. A marker in the streams can repeat an earlier one's name, and so can
+// a request after a cancellation.
 func (d *data) GroupBarrierNamed(group *Changefeed, name string) (Barrier, bool) {
 	for b := range d.GroupBarriers(group) {
 		if b.Name == name {

@@ -42,7 +42,7 @@ func (d *data) answerFound(group *Changefeed, r *checkedReport) Reason {
 	if len(r.Pairs) != 1 || CheckBarrierName(r.Name) != nil {
 		return Malformed
 	}
-	b, known := d.GroupBarrierNamed(group, r.Name)
+	b, known := d.stoppingBarrierNamed(group, r.Name)
 	_, hasPassed := d.markers.get(Marker{group.ID, r.Name})
 	contradictsStore := d.letsStoresDecide() && r.Key.Valid() && b.Result == BarrierWritten && b.Begun()
 	switch {
@@ -59,6 +59,16 @@ func (d *data) answerFound(group *Changefeed, r *checkedReport) Reason {
 	default:
 		return ReportCounted
 	}
+}
+
+// stoppingBarrierNamed ignores checkpoints. The shards have not met at one, so its name says nothing about a marker.
+func (d *data) stoppingBarrierNamed(group *Changefeed, name string) (Barrier, bool) {
+	for b := range d.GroupBarriers(group) {
+		if b.Name == name && b.StopsShards() {
+			return b, true
+		}
+	}
+	return Barrier{}, false
 }
 
 // evictGroupBarrier deletes the record of an ended barrier.

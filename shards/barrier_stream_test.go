@@ -101,6 +101,32 @@ func TestARequestCannotReopenABarrierInTheStream(t *testing.T) {
 	})
 }
 
+func TestACheckpointWithTheNameOfAMarkerLetsNoShardPassIt(t *testing.T) {
+	for _, readsBarriers := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			cluster, atMarker := shardstest.New(t), map[string]time.Duration{"0": 10 * time.Second, "1": 30 * time.Second}
+			var passes atomic.Int32
+			cluster.Start(shards.Config{Group: "g", Count: 2}, func(ctx context.Context, s *shards.Shard) error {
+				if readsBarriers || s.Name() == "1" {
+					assert.NoError(t, s.Arrive(ctx, <-s.Barriers(), nil))
+				}
+				time.Sleep(atMarker[s.Name()])
+				assert.NoError(t, s.Arrive(ctx, "v2", nil))
+				passes.Add(1)
+				<-ctx.Done()
+				return nil
+			})
+			cluster.Owner("g", "1")
+			_, err := cluster.Client().RequestCheckpoint(t.Context(), "g", "v2")
+			require.NoError(t, err)
+			time.Sleep(15 * time.Second)
+			require.Zero(t, passes.Load())
+			time.Sleep(20 * time.Second)
+			require.EqualValues(t, 2, passes.Load())
+		})
+	}
+}
+
 func TestRegularBarriersDoNotHideAStuckHandler(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster, lifetimes := shardstest.New(t), make(chan time.Duration, 100)

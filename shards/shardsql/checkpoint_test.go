@@ -41,6 +41,9 @@ func TestOnceCommitsEachCheckpointOnceAndInOrder(t *testing.T) {
 		require.Equal(t, 2, rows)
 
 		require.NoError(t, commit(owned[0], "requested", 60))
+		passesMarker, err := shardsql.Committed(r.db)(t.Context(), owned[0], "requested")
+		require.NoError(t, err)
+		require.False(t, passesMarker)
 		for name, token := range map[string]uint64{"interval-30": 32, "interval-35": 36, "interval-50": 51, "canceled": 59} {
 			require.ErrorContains(t, commit(owned[1], name, token), "FENCED", name)
 		}

@@ -54,7 +54,7 @@ func (p *Pool[T]) Once(ctx context.Context, s *shards.Shard, b shards.Barrier, f
 		if mayHaveLost {
 			return worker.ErrStoreRestarted
 		}
-		if err := c.claim.owner.Load().RequireRun(ctx, p.adapt(tx, nil), run, action.Name, isOfInterval(action)); err != nil {
+		if err := c.claim.owner.Load().RequireRun(ctx, p.adapt(tx, nil), run, rowOf(action)); err != nil {
 			return err
 		}
 		return fn(ctx, tx)
@@ -84,17 +84,24 @@ func prepareAction(ctx context.Context, c *call, action *worker.Action) (run sql
 	return run, mayHaveLost, err
 }
 
-func isOfInterval(action *worker.Action) bool {
-	_, hasItsName := fsm.IntervalToken(action.Name)
-	return hasItsName && action.Checkpoint
+// rowOf returns the name of the action's record. A checkpoint has one of its own, which Committed does not take for a marker's.
+func rowOf(action *worker.Action) string {
+	switch _, isOfInterval := fsm.IntervalToken(action.Name); {
+	case !action.Checkpoint:
+		return action.Name
+	case isOfInterval:
+		return sqlfence.IntervalRow
+	default:
+		return sqlfence.CheckpointPrefix + action.Name
+	}
 }
 
-func recordAction(ctx context.Context, owner *sqlfence.Owner, tx sqlfence.Tx, action *worker.Action) (sqlfence.Record, error) {
-	record := owner.RecordBarrier
-	if isOfInterval(action) {
-		record = owner.RecordInterval
+func recordAction(ctx context.Context, owner *sqlfence.Owner, tx sqlfence.Tx, action *worker.Action) (result sqlfence.Record, err error) {
+	if row := rowOf(action); row == sqlfence.IntervalRow {
+		result, err = owner.RecordInterval(ctx, tx, action.Name, action.Instance, action.Attempt)
+	} else {
+		result, err = owner.RecordBarrier(ctx, tx, row, action.Instance, action.Attempt)
 	}
-	result, err := record(ctx, tx, action.Name, action.Instance, action.Attempt)
 	if hasToken := action.Token != 0; err == nil && hasToken && result == sqlfence.RecordNew {
 		err = owner.RaiseActionToken(ctx, tx, action.Token, action.Attempt)
 	}

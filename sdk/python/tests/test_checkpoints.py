@@ -91,3 +91,23 @@ def test_a_canceled_action_that_hangs_does_not_hold_the_next(weir_cluster):
         client.cancel_barrier("hangs", force=True)
         assert client.request_checkpoint("next", timeout=30).name == "next"
     released.set()
+
+
+def test_a_checkpoint_with_the_name_of_a_marker_lets_no_shard_pass_it(weir_cluster):
+    passed, second_is_there = [], threading.Event()
+
+    def handler(shard):
+        shard.arrive(shard.wait_for_barrier())
+        if shard.name == "1":
+            assert second_is_there.wait(60)
+        shard.arrive("v2")
+        passed.append(second_is_there.is_set())
+        shard.stopping.wait()
+
+    worker = weir_cluster.start(handler, "g", count=2)
+    eventually(lambda: len(worker.shards) == 2)
+    with weir.Client(weir_cluster.config("g")) as client:
+        client.request_checkpoint("v2", timeout=30)
+    second_is_there.set()
+    eventually(lambda: len(passed) == 2)
+    assert passed == [True, True]

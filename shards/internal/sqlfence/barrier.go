@@ -72,22 +72,23 @@ const (
 func (o *Owner) RecordBarrier(ctx context.Context, tx Tx, name string, instance, attempt int64) (Record, error) {
 	record, err := o.record(ctx, tx, name, instance, attempt, recordStep{sameInstance, RecordOfAttempt}, recordStep{barrierMark, RecordOfNamesake})
 	if err == nil && record == 0 {
-		err = secondOnce(name)
+		err = secondOnce(strings.TrimPrefix(name, CheckpointPrefix))
 	}
 	return record, err
 }
 
-// The rows that several actions of a group share. No name of a barrier begins with a space.
+// The names of the rows that are no barrier's record. No name of a barrier begins with a space.
 const (
-	intervalRow = " interval"
-	tokenRow    = " token"
+	IntervalRow      = " interval"
+	CheckpointPrefix = " checkpoint "
+	tokenRow         = " token"
 )
 
 const sameInstance = barrierMark + " AND last_sequence = ${instance}"
 
 // RecordInterval is RecordBarrier for one of the interval's checkpoints. Their instances rise, so one row can stand for all of them.
 func (o *Owner) RecordInterval(ctx context.Context, tx Tx, name string, instance, attempt int64) (Record, error) {
-	record, err := o.record(ctx, tx, intervalRow, instance, attempt,
+	record, err := o.record(ctx, tx, IntervalRow, instance, attempt,
 		recordStep{sameInstance, RecordOfAttempt}, recordStep{checkpointRaise, RecordNew}, recordStep{barrierMark, recordOfLater})
 	switch {
 	case err == nil && record == 0:

@@ -84,13 +84,10 @@ func (c Claimer) NoteRefusal(ctx context.Context, run ServerRun, newest fsm.Epoc
 	return err
 }
 
-// RequireRun fails unless the transaction, which has just written the record of the named barrier, belongs to the run.
-func (o *Owner) RequireRun(ctx context.Context, tx Tx, run ServerRun, name string, ofInterval bool) error {
+// RequireRun fails unless the transaction, which has just written the record of that name, belongs to the run.
+func (o *Owner) RequireRun(ctx context.Context, tx Tx, run ServerRun, name string) error {
 	if run.ID == "" {
 		return nil
-	}
-	if ofInterval {
-		name = intervalRow
 	}
 	// A transaction can only count changed rows. No attempt is negative, and the change is rolled back.
 	rows, err := tx.Exec(ctx, o.expand(barrierMark+inAnotherRun, values{

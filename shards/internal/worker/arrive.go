@@ -7,6 +7,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"runtime/debug"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -113,6 +114,12 @@ type arrival struct {
 	// handedOver is the latest checkpoint at which the shard has arrived.
 	handedOver atomic.Pointer[meeting]
 	beside     besideActions
+
+	// offered is the barrier whose name was last put into asked. received has the checkpoints whose names the handler has taken from
+	// there, and at which it has yet to arrive. Only that tells a checkpoint from a marker of the same name. The incarnation's lock
+	// guards both.
+	offered  *meeting
+	received []string
 }
 
 // Barriers returns the channel that has the name of a requested barrier while that waits for the shard.
@@ -138,13 +145,49 @@ func (s *Shard) offer(m *meeting) {
 	if s.arrival.by.Load() != arrivedByHandler {
 		return
 	}
+	a := &s.arrival
 	select {
-	case <-s.arrival.asked:
+	case <-a.asked:
+		a.offered = nil
 	default:
+		a.noteReceipt()
 	}
-	if m.asksAll() && m.waiters[s.placement.Pair] == nil {
-		s.arrival.asked <- m.Name
+	if s.isAskedBy(m) && m.waiters[s.placement.Pair] == nil {
+		a.offered = m
+		a.asked <- m.Name
 	}
+}
+
+// noteReceipt needs the incarnation's lock.
+func (a *arrival) noteReceipt() {
+	if a.offered == nil || len(a.asked) > 0 {
+		return
+	}
+	if a.offered.Checkpoint {
+		a.received = append(a.received[max(len(a.received)-fsm.KeptGroupBarriers, 0):], a.offered.Name)
+	}
+	a.offered = nil
+}
+
+// owesCheckpoint reports whether the handler has received the name as that of a checkpoint. It takes the incarnation's lock.
+func (s *Shard) owesCheckpoint(name string) bool {
+	s.inc.Lock()
+	defer s.inc.Unlock()
+	s.arrival.noteReceipt()
+	return slices.Contains(s.arrival.received, name)
+}
+
+// arriveAtCheckpoint does nothing if the checkpoint has ended, since nobody needs the value then.
+func (s *Shard) arriveAtCheckpoint(ctx context.Context, name string, value ValueFunc) error {
+	if m := s.arrival.barriers.newest.Load(); m.Checkpoint && m.Name == name {
+		if err := s.handOver(ctx, m, value); err != nil {
+			return err
+		}
+	}
+	s.inc.Lock()
+	defer s.inc.Unlock()
+	s.arrival.received = slices.DeleteFunc(s.arrival.received, func(other string) bool { return other == name })
+	return nil
 }
 
 // isAskedBy reports whether the shard should arrive at its next clean point.
@@ -231,8 +274,10 @@ type ValueFunc = func(context.Context) (string, error)
 // arriveAt opens the barrier unless it is open. A requested barrier of another name may be in the way, and would wait for this shard for
 // ever. The shard is at a clean point, so it arrives there first.
 func (s *Shard) arriveAt(ctx context.Context, name string, value ValueFunc) error {
-	wasRequested, isCheckpoint := s.arrival.barriers.wasRequested(name)
-	isInStream := !wasRequested
+	if s.owesCheckpoint(name) {
+		return s.arriveAtCheckpoint(ctx, name, value)
+	}
+	isInStream := !s.arrival.barriers.wasRequested(name)
 	if isInStream && s.worker.OnBarrier != nil && s.worker.BarrierCommitted == nil {
 		return advice.Errorf("BARRIER_UNSUPPORTED: the shard has found barrier %q in its stream, and only the store can say whether its "+
 			"action has committed", name).Next("set Config.BarrierCommitted, as to shardsql.Committed(db) with the database of Once")
@@ -240,10 +285,8 @@ func (s *Shard) arriveAt(ctx context.Context, name string, value ValueFunc) erro
 	asksStore := isInStream && s.worker.BarrierCommitted != nil
 	for {
 		switch m := s.arrival.barriers.newest.Load(); {
-		case m.isOpen() && m.Name == name:
+		case m.isOpen() && m.Name == name && !m.Checkpoint:
 			return s.meet(ctx, m, value)
-		case isCheckpoint: // it has ended, and nobody needs the value
-			return nil
 		case s.isAskedBy(m):
 			if err := ignoreCancellation(s.meet(ctx, m, value)); err != nil {
 				return err

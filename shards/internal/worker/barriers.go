@@ -82,8 +82,8 @@ type barriers struct {
 	awaited  map[*meeting]bool
 	searches map[string]*search
 	shards   map[session.Pair]*Shard
-	// requested has the latest barriers that were not found in a stream. A handler may arrive after one has ended.
-	requested []fsm.BarrierNotice
+	// requested names the latest barriers that are neither checkpoints nor from a stream. A handler may arrive after one has ended.
+	requested []string
 
 	// One message is in flight at a time.
 	seq      uint64
@@ -127,8 +127,8 @@ func (b *barriers) learn(n fsm.BarrierNotice) *meeting {
 		return nil
 	}
 	m := newMeeting(n)
-	if n.Action == fsm.ActionArrive {
-		b.requested = append(b.requested[max(len(b.requested)-fsm.KeptGroupBarriers, 0):], n)
+	if n.Action == fsm.ActionArrive && !n.Checkpoint {
+		b.requested = append(b.requested[max(len(b.requested)-fsm.KeptGroupBarriers, 0):], n.Name)
 	}
 	b.newest.Store(m)
 	close(old.superseded)
@@ -140,15 +140,10 @@ func (b *barriers) learn(n fsm.BarrierNotice) *meeting {
 }
 
 // wasRequested takes the incarnation's lock.
-func (b *barriers) wasRequested(name string) (found, isCheckpoint bool) {
+func (b *barriers) wasRequested(name string) bool {
 	b.inc.Lock()
 	defer b.inc.Unlock()
-	for _, n := range slices.Backward(b.requested) {
-		if n.Name == name {
-			return true, n.Checkpoint
-		}
-	}
-	return false, false
+	return slices.Contains(b.requested, name)
 }
 
 // join is called for each new placement. It returns the barrier at which the shard must be held, if any.

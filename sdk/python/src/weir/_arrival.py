@@ -20,7 +20,7 @@ from contextvars import ContextVar
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, NamedTuple
 
-from weir._barriers import Barriers, Meeting, Pair
+from weir._barriers import KEPT_NAMES, Barriers, Meeting, Pair
 from weir._errors import BarrierCanceled, WeirError
 from weir._gate import WriteGate, Writer
 from weir._lease import now
@@ -141,6 +141,9 @@ class Participant:
         self.action: Barrier | None = None  # of the attempt that is running
         self.checkpoint_action: Barrier | None = None  # the same for a checkpoint, for which the shard does not wait
         self._handed_over: Meeting | None = None  # the latest checkpoint at which it has arrived
+        # The checkpoints that `requested` has named, and at which the shard has yet to arrive. Only that tells a
+        # checkpoint from a marker of the same name.
+        self._received: tuple[str, ...] = ()
         self.server_runs: set[str] = set()  # at which it has claimed; see _sql/server_run.py
         self.is_waiting = False  # for others, which suspends the progress deadline
         self._waited: tuple[float | None, float] = (None, 0.0)  # the time of a progress, and the waits since
@@ -200,7 +203,11 @@ class Participant:
     def requested(self) -> str | None:
         self.decide_by(BY_HANDLER)
         meeting = self.barriers.newest
-        return meeting.name if self.is_asked_by(meeting) and self.meeting is not meeting else None
+        if not self.is_asked_by(meeting) or self.meeting is meeting:
+            return None
+        if meeting.is_checkpoint and meeting.name not in self._received:
+            self._received = (*self._received[-KEPT_NAMES:], meeting.name)
+        return meeting.name
 
     def await_request(self, until: float) -> Steps[str | None]:
         while not self._stopping.is_set() and not self._ownership.loss():
@@ -230,8 +237,9 @@ class Participant:
                             "weir cluster upgrade, and restart the worker")
         yield from self._take_turn()
         with self._ending_turn():
-            is_checkpoint = dict(self.barriers.requested).get(name)
-            if is_checkpoint is not None:
+            if name in self._received:
+                return (yield from self._arrive_at_checkpoint(name, value_of))
+            if name in self.barriers.requested:
                 is_committed = None
             elif self._ownership.tenure.has_action and not is_committed:
                 raise WeirError(
@@ -241,15 +249,20 @@ class Participant:
                 )
             while True:
                 meeting = self.barriers.newest
-                if meeting.is_open and meeting.name == name:
+                if meeting.is_open and meeting.name == name and not meeting.is_checkpoint:
                     return (yield from self._meet(meeting, value_of))
-                if is_checkpoint:  # it has ended, and nobody needs the value
-                    return None
                 if self.is_asked_by(meeting):
                     with suppress(BarrierCanceled):
                         yield from self._meet(meeting, value_of)
                 elif (yield from self._seek(name, meeting, is_committed)):
                     return None
+
+    def _arrive_at_checkpoint(self, name: str, value_of: Callable[[], object]) -> Steps[None]:
+        """Does nothing if the checkpoint has ended, since nobody needs the value then."""
+        meeting = self.barriers.newest
+        if meeting.is_checkpoint and meeting.name == name:
+            yield from self._hand_over(meeting, value_of)
+        self._received = tuple(other for other in self._received if other != name)
 
     def arrive_if_asked(self, value_of: Callable[[], object]) -> Steps[None]:
         """Arrives at the requested barrier, if there is one, and returns when the shard may continue."""

@@ -105,9 +105,8 @@ class Barriers:
         self.is_granted = is_granted
         self.max_value = 4096 if has_checkpoints else 256  # in bytes
         self.newest = Meeting(pb.BarrierOrder())
-        # The latest barriers that were not found in a stream, and whether each is a checkpoint. A handler may arrive
-        # after one has ended.
-        self.requested: tuple[tuple[str, bool], ...] = ()
+        # The latest barriers that are neither checkpoints nor from a stream. A handler may arrive after one has ended.
+        self.requested: tuple[str, ...] = ()
         self._wake = wake
         self._lock = threading.Lock()
         self._awaited: set[Meeting] = set()
@@ -153,8 +152,8 @@ class Barriers:
         if named <= known:
             return old if named == known else None
         meeting = Meeting(notice)
-        if meeting.asks_all:  # first, because the shards read both without the lock
-            self.requested = (*self.requested[-KEPT_NAMES:], (notice.name, notice.checkpoint))
+        if meeting.asks_all and not notice.checkpoint:  # first, because the shards read both without the lock
+            self.requested = (*self.requested[-KEPT_NAMES:], notice.name)
         self.newest = meeting
         old.report_at = 0.0  # it has ended, and the response will say how
         self._notify_all()

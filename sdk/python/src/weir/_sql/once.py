@@ -11,8 +11,8 @@ from weir._sql.dialects import Link, MySQL, unreadable
 from weir._sql.failures import Failure, classify
 
 MISUSED = "BARRIER_ONCE_MISUSED"
-# The rows that several actions of a group share. No name of a barrier begins with a space.
-INTERVAL_ROW, TOKEN_ROW = " interval", " token"
+# The names of the rows that are no barrier's record. No name of a barrier begins with a space.
+INTERVAL_ROW, CHECKPOINT_PREFIX, TOKEN_ROW = " interval", " checkpoint ", " token"
 
 
 def require_action(shard: Shard, barrier: Barrier) -> None:
@@ -46,7 +46,10 @@ def has_record(link: Link, name: str) -> bool:
 
 
 def row_of(barrier: Barrier) -> str:
-    return INTERVAL_ROW if barrier._record.is_of_interval else barrier.name
+    """A checkpoint has a record of its own, which `has_record` does not take for a marker's."""
+    if barrier._record.is_of_interval:
+        return INTERVAL_ROW
+    return CHECKPOINT_PREFIX + barrier.name if barrier._record.is_checkpoint else barrier.name
 
 
 def record(link: Link, barrier: Barrier) -> bool:
