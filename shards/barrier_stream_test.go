@@ -83,6 +83,21 @@ func TestAMarkerIsRefusedIfNothingCanSayThatItsActionHasCommitted(t *testing.T) 
 	})
 }
 
+func TestAnActionFailsWhileTheStoreDoesNotShowItsCommit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster, c := shardstest.New(t), newCounters()
+		config := c.config(actionOf(0))
+		config.BarrierCommitted = newCounters().hasCommitted
+		var passes atomic.Int32
+		startPair(cluster, config, passingMarker(c, &passes))
+		time.Sleep(20 * time.Second)
+		g, err := cluster.Client().Group(t.Context(), "g", nil)
+		require.NoError(t, err)
+		require.Contains(t, g.GetBarrier().GetActor().GetFailure(), "BARRIER_ONCE_MISUSED")
+		require.Zero(t, passes.Load())
+	})
+}
+
 func TestARequestCannotReopenABarrierInTheStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := shardstest.New(t)

@@ -230,3 +230,16 @@ def test_arrivals_are_sent_together_in_reports_of_limited_size(monkeypatch):
         sizes.append(len(message.reports[0].pairs))
         barriers.on_answer(pb.BarrierAnswer(seq=message.seq, answers=[pb.REPORT_ANSWER_COUNTED] * sizes[-1]))
     assert sizes == [2000, 500]
+
+
+def test_an_action_fails_while_the_store_does_not_show_its_commit(weir_cluster, client):
+    attempts = []
+
+    def handler(shard):
+        shard.arrive("v2")
+        shard.stopping.wait()
+
+    start(weir_cluster, handler, on_barrier=lambda _, barrier: attempts.append(barrier),
+          barrier_committed=lambda _, name: len(attempts) == 3)
+    client.wait_barrier("v2", timeout=30)
+    assert len(attempts) == 3

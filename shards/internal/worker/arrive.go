@@ -424,7 +424,7 @@ func (s *Shard) act(ctx context.Context, m *meeting, order *fsm.BarrierOrder) {
 		action := &Action{Name: m.Name, Arrivals: order.Arrivals, Shard: s, Instance: instanceOf(order), Checkpoint: order.Checkpoint}
 		action.Token, action.Sequence, action.Watermark, action.Owners = uint64(order.Token), order.Key.At.TS, order.Watermark, order.Owners
 		action.Attempt = rand.Int64() //nolint:gosec // it is no secret
-		err := s.callAction(ctx, action)
+		err := s.callAction(ctx, m, action)
 		if ctx.Err() != nil { // a function must return when it is canceled, so even nil says nothing about its work
 			return
 		}
@@ -451,7 +451,7 @@ func (s *Shard) awaitBriefly(done <-chan struct{}) {
 	}
 }
 
-func (s *Shard) callAction(ctx context.Context, action *Action) (err error) {
+func (s *Shard) callAction(ctx context.Context, m *meeting, action *Action) (err error) {
 	defer func() {
 		if value := recover(); value != nil {
 			err = fmt.Errorf("panic: %v", value)
@@ -463,7 +463,23 @@ func (s *Shard) callAction(ctx context.Context, action *Action) (err error) {
 	if action.Checkpoint {
 		return s.worker.OnCheckpoint(ctx, s, action)
 	}
-	return s.worker.OnBarrier(ctx, s, action)
+	if err := s.worker.OnBarrier(ctx, s, action); err != nil || m.Action != fsm.ActionFind {
+		return err
+	}
+	return s.requireCommitted(ctx, action.Name)
+}
+
+// requireCommitted follows the action of a barrier in the stream. If the store does not show its commit, a shard that finds the
+// marker again would wait for others that never return to it.
+func (s *Shard) requireCommitted(ctx context.Context, name string) error {
+	if s.worker.BarrierCommitted == nil {
+		return nil
+	}
+	if committed, err := s.worker.BarrierCommitted(ctx, s, name); committed || err != nil {
+		return err
+	}
+	return advice.Errorf("BARRIER_ONCE_MISUSED: the action has succeeded, but Config.BarrierCommitted does not find its commit").
+		Next("give shardsql.Committed the database of the action's last Once")
 }
 
 // hold keeps a shard that has started during an action from working. It counts as running meanwhile, so that it can take over that action.

@@ -1,5 +1,6 @@
 """Runs `Config.on_barrier` or `Config.on_checkpoint` for a shard that has the leader's permission."""
 
+import inspect
 import re
 from collections.abc import Callable
 from typing import Any
@@ -7,6 +8,7 @@ from typing import Any
 from weir._arrival import Arrival, Barrier, Record, at_barrier, in_checkpoint
 from weir._barriers import Meeting, pair_of
 from weir._calls import Call, Caller, is_async
+from weir._errors import WeirError
 from weir._lease import now
 from weir._log import log
 from weir._open_calls import OpenCalls
@@ -16,6 +18,13 @@ from weir.v1.session_pb2 import BarrierOrder
 MIN_DELAY, MAX_DELAY = 0.1, 5.0
 # The token in the name of one of the interval's checkpoints.
 INTERVAL_NAME = re.compile(r"interval-([0-9]+)")
+
+
+def _require_commit(is_found: object) -> None:
+    """Without the commit, a shard that finds the marker again would wait for others that never return to it."""
+    if not is_found:
+        raise WeirError("BARRIER_ONCE_MISUSED", "the action has succeeded, but Config.barrier_committed does not find "
+                        "its commit; use the database of the action's last once")
 
 
 class Action:
@@ -55,7 +64,7 @@ class Action:
             self._finish(self.call)
         self._follow(self._subject())
         if self._meeting and self._function and now() >= self._retry_at and self._may_run():
-            self._start(self._function, self._meeting.name)
+            self._start(self._function, self._meeting)
 
     def _stall_source(self) -> object:
         return self
@@ -80,8 +89,9 @@ class Action:
             self._meeting, self._order = meeting, order
             self._since, self._retry_at, self._delay = now(), 0.0, MIN_DELAY
 
-    def _start(self, function: Callable[[Shard, Barrier], Any], name: str) -> None:
-        order = self._order
+    def _start(self, function: Callable[[Shard, Barrier], Any], meeting: Meeting) -> None:
+        order, name = self._order, meeting.name
+        committed = self._ownership.tenure.barrier_committed if meeting.is_in_stream else None
         arrived = [a.token for a in order.arrivals]
         # The barrier's number begins again in a new or restored group. Tokens never do.
         self._record = Record((max(arrived, default=0) + order.key.at.ts * 1_000_003) % 2**63)
@@ -101,11 +111,18 @@ class Action:
 
         def in_thread(shard: Shard) -> object:
             enter()
-            return self._returned(function(shard, barrier))
+            result = function(shard, barrier)
+            if committed and not is_async(committed):  # nothing in this thread could await it
+                _require_commit(committed(shard, name))
+            return self._returned(result)
 
         async def in_task(shard: Shard) -> object:
             enter()
-            return self._returned(await function(shard, barrier))
+            result = await function(shard, barrier)
+            if committed:
+                found = committed(shard, name)
+                _require_commit(await found if inspect.isawaitable(found) else found)
+            return self._returned(result)
 
         self._has_succeeded = False
         self._publish(barrier)

@@ -35,6 +35,7 @@ class Meeting:
         self.is_open = bool(notice.name)
         self.is_checkpoint: bool = notice.checkpoint
         self.canceled = False
+        self.is_in_stream = notice.action == pb.BARRIER_ACTION_FIND
         self._is_requested = notice.action == pb.BARRIER_ACTION_ARRIVE
         self.values: dict[Pair, str] = {}  # of the shards that have arrived
         self.server_runs: dict[Pair, str] = {}  # of the same shards
