@@ -14,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/shardstest"
 )
@@ -207,5 +208,33 @@ func TestCheckpointsWaitForAWorkerWithTheirAction(t *testing.T) {
 		require.NoError(t, err)
 		require.True(t, mine.GetCheckpoint())
 		require.True(t, slices.ContainsFunc(commits.committed(), func(b shards.Barrier) bool { return b.Name == "mine" }))
+	})
+}
+
+func TestCheckpointsDoNotHideABarrierThatHasTimedOut(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		cluster, counts, commits := shardstest.New(t), newCounters(), &committer{}
+		startPair(cluster, commits.config(actionOf(0)), func(ctx context.Context, s *shards.Shard) error {
+			for {
+				select {
+				case <-ctx.Done():
+					return nil
+				case name := <-s.Barriers():
+					if name != "ignored" {
+						_ = s.Arrive(ctx, name, counts.valueOf(s)) // it fails only at the end of the test
+					}
+				}
+			}
+		})
+		_, err := cluster.Client().OpenBarrier(t.Context(), &weirv1.RequestBarrierRequest{Group: "g", Name: "ignored", TimeoutMs: 3000})
+		require.NoError(t, err)
+		before := len(commits.committed())
+		time.Sleep(20 * time.Second)
+		require.Greater(t, len(commits.committed()), before+5)
+		g, err := cluster.Client().Group(t.Context(), "g", nil)
+		require.NoError(t, err)
+		require.Len(t, g.GetConcerns(), 1)
+		require.Equal(t, "BARRIER_TIMED_OUT", g.GetConcerns()[0].GetReason())
 	})
 }

@@ -60,7 +60,7 @@ func groupMetrics() []family[serverStatus] {
 		groupBarrierMetric(prometheus.GaugeValue, "weir_group_barrier_missing_shards", "Shards that have yet to arrive at the open barrier.",
 			func(b *grouphealth.Barriers) (float64, bool) { return float64(b.Missing), true }),
 		groupBarrierMetric(prometheus.GaugeValue, "weir_group_barrier_completed_age_seconds",
-			"Time since a barrier last completed. Absent if none of the group's last 256 has.", completedAge),
+			"Time since a barrier last completed, apart from the interval's checkpoints. Absent if none of the group's last 256 has.", completedAge),
 		groupBarrierMetric(prometheus.GaugeValue, "weir_group_checkpoint_overdue_seconds", "For how long a checkpoint has been overdue, or 0.",
 			func(b *grouphealth.Barriers) (float64, bool) { return float64(b.CheckpointOverdueMS) / 1000, true }),
 		labeled(prometheus.GaugeValue, "weir_group_health", "1 for the group's current health state, 0 for the others.",

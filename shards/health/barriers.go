@@ -23,7 +23,7 @@ const (
 	MissingShown = 16
 	// A barrier is brief, and no concern, for briefBarrierMS or a quarter of its deadline, whichever is less.
 	briefBarrierMS = 10_000
-	// timedOutMS is how long a barrier that has missed its deadline is reported, unless another ends meanwhile.
+	// timedOutMS is how long a barrier that has missed its deadline is reported, unless another of its kind ends meanwhile.
 	timedOutMS = 300_000
 )
 
@@ -53,7 +53,7 @@ type Barriers struct {
 	Opened uint64
 	// OpenMS and Missing are 0 unless a barrier is open.
 	OpenMS, Missing uint64
-	// SinceCompletedMS is nil unless a retained barrier has completed.
+	// SinceCompletedMS is nil unless a retained barrier has completed. The interval's checkpoints do not count.
 	SinceCompletedMS *uint64
 	// CheckpointOverdueMS is 0 unless a checkpoint is overdue.
 	CheckpointOverdueMS uint64
@@ -65,7 +65,7 @@ func (e *Evaluator) barriers() *Barriers {
 	}
 	sum := &Barriers{Opened: e.group.Chain.TS, CheckpointOverdueMS: e.checkpointOverdueMS()}
 	for b := range e.View.GroupBarriers(&e.group) {
-		if b.Result == fsm.BarrierWritten {
+		if b.Result == fsm.BarrierWritten && !b.OfInterval() {
 			sum.SinceCompletedMS = new(e.meta.TimeMS - b.EndedMS)
 			break
 		}
@@ -170,23 +170,33 @@ func (e *Evaluator) missing(b fsm.Barrier, row fsm.Dispatcher) Missing {
 	return m
 }
 
-// barrierProblems reports a barrier that keeps the shards waiting, or else one that has just missed its deadline.
+// barrierProblems reports a barrier that keeps the shards waiting, or else one that has just missed its deadline. Only a later one of
+// its kind ends that report: checkpoints may well complete while no barrier does.
 func (e *Evaluator) barrierProblems(c *census) []problem {
+	type kind struct{ isCheckpoint, isOfInterval bool }
+	hasLater := map[kind]bool{}
 	for b := range e.View.GroupBarriers(&e.group) {
-		if b.Status == fsm.BarrierEnded {
+		switch k := (kind{b.Checkpoint, b.OfInterval()}); {
+		case b.Status != fsm.BarrierEnded:
+			if f, found := e.waitingBarrier(c, b); found {
+				return []problem{{f, neverByAge}}
+			}
+		case e.meta.TimeMS-b.EndedMS >= timedOutMS:
+			return nil
+		case hasLater[k]:
+		case b.Result == fsm.BarrierVoid && !b.Begun() && b.EndedMS >= b.DeadlineMS:
 			return e.timedOutBarrier(b)
-		}
-		if b.Checkpoint { // no shard waits; see checkpointProblems
-			continue
-		}
-		if f, found := e.waitingBarrier(c, b); found {
-			return []problem{{f, neverByAge}}
+		default:
+			hasLater[k] = true
 		}
 	}
 	return nil
 }
 
 func (e *Evaluator) waitingBarrier(c *census, b fsm.Barrier) (Finding, bool) {
+	if b.Checkpoint { // no shard waits; see checkpointProblems
+		return Finding{}, false
+	}
 	openMS := e.meta.TimeMS - b.OpenedMS
 	// No outage cancels a barrier in the stream, so the shards that have found it wait for a person.
 	isObstructed := !b.Requested() && !b.Begun() && (c.keepsFailing() || e.View.BarrierOutage(&e.group).Code != 0)
@@ -223,10 +233,6 @@ func (e *Evaluator) waitingBarrier(c *census, b fsm.Barrier) (Finding, bool) {
 }
 
 func (e *Evaluator) timedOutBarrier(b fsm.Barrier) []problem {
-	timedOut := b.Result == fsm.BarrierVoid && !b.Begun() && b.EndedMS >= b.DeadlineMS
-	if !timedOut || e.meta.TimeMS-b.EndedMS >= timedOutMS {
-		return nil
-	}
 	next := "Check that every handler arrives at barriers, or allow a longer deadline."
 	if !b.Requested() {
 		next = "Check that every shard reaches it in its stream, or raise barrier_deadline_ms. The shards open it again without a request."
@@ -234,7 +240,7 @@ func (e *Evaluator) timedOutBarrier(b fsm.Barrier) []problem {
 	return []problem{{Finding{
 		Reason: ReasonBarrierTimedOut, SinceMS: b.EndedMS, Summary: fmt.Sprintf("Barrier %s of group %s was canceled.", b.Name, e.group.Name),
 		Cause: advice.Sentence(b.CancelCause()), Detail: fmt.Sprintf("barrier %s was canceled: %s", b.Name, b.CancelCause()),
-		NextStep: next + " This report ends with the next barrier.",
+		NextStep: next + " This report ends with the next barrier of its kind.",
 		Command:  "weir group barriers " + e.group.Name,
 	}, neverByAge}}
 }
