@@ -70,6 +70,7 @@ func audit(t *testing.T, m *machine, r *rand.Rand) int {
 		}
 		if e != nil {
 			v = through(t, real, w.build(w.shapeOf(real), a))
+			w.forgetFailures(concrete{state: real})
 			compared++
 			require.Equal(t, e.verdict, v.Reason)
 			require.Len(t, v.Reports, len(e.reports))

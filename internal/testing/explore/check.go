@@ -27,6 +27,7 @@ func (m *machine) apply(at *fsmState, a action) *edge {
 		m.repeated(c, p, v, e)
 		return e
 	}
+	w.forgetFailures(c)
 	after := w.shapeOf(c.state)
 	e.follow(at.shape, after)
 	e.to, e.completed = m.intern(c.state, after), completedBarrier(at.shape, after)

@@ -120,6 +120,26 @@ func (w *World) groupBarrierChoices(sh *shape, k kind) (all []action) {
 	return all
 }
 
+// forgetFailures resumes each shard whose next failure would cancel a barrier. States that differ in their counts of failures are
+// equivalent only while no count decides anything. It returns the lines for a script.
+func (w *World) forgetFailures(c concrete) []string {
+	if w.GroupBarriers == 0 {
+		return nil
+	}
+	group, _ := c.state.Group(feedName)
+	var failing []string
+	for t, row := range c.state.Shards(group.ID) {
+		if row.Failures >= fsm.ObstructingFailures-1 && !t.IsParked() {
+			failing = append(failing, t.Name)
+		}
+	}
+	if failing == nil {
+		return nil
+	}
+	c.apply(fsm.Proposal{Command: &fsm.ResumeGroup{Name: feedName, Shards: failing}})
+	return []string{"resume-group " + feedName + " shards=" + strings.Join(failing, ",")}
+}
+
 func barrierName(number uint8) string { return fmt.Sprintf("b%d", number) }
 
 // buildForGroupBarrier returns false if the action is not about a group's barrier.

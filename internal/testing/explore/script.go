@@ -73,6 +73,7 @@ func (p *replayer) replay(a action) {
 		request := p.world.build(shape, a)
 		p.emit(request.line)
 		concrete{state: p.real}.repeat(fsm.Proposal{Command: request.command, Request: request.request}, request.times)
+		p.lines = append(p.lines, p.world.forgetFailures(concrete{state: p.real})...)
 	case a.kind == takeBackup:
 		p.emit("backup " + backupName)
 		p.backup = p.real.Fork()
