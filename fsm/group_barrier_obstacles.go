@@ -122,10 +122,9 @@ func (d *data) outageOf(code CancelCode, row Dispatcher) Cancellation {
 
 // keepsFailing reports whether a shard waits for a retry after repeated failures. During the retry it obstructs nothing, since its
 // error may have been fixed. If not, its next failure cancels the barrier.
-// A policy without a limit on failures lets no number of them end anything.
 func (d *data) keepsFailing(row Dispatcher) bool {
 	endedByFailure := row.Phase == Absent && row.PhaseMS == row.FailedMS
-	return endedByFailure && row.Failures >= ObstructingFailures && d.meta.Policy.FailAfter != 0
+	return endedByFailure && row.Failures >= ObstructingFailures
 }
 
 // awaitsStop reports whether an absent shard waits for another to stop, which may take that shard's whole grace period.
