@@ -219,6 +219,8 @@ func (b *Barrier) code(c *wire.Coder) {
 		c.Uint64(&b.Watermark)
 		b.Cancellation.code(c)
 		c.Bool(&b.Checkpoint)
+	}, func(c *wire.Coder) {
+		wire.Uint32(c, &b.StoredBytes)
 	})
 }
 

@@ -86,8 +86,8 @@ func (s *State) grantAction(b Barrier, x entryContext) {
 		return
 	}
 	if !b.Begun() {
-		count, bytes := s.finalizeArrivals(b.Key)
-		if bytes > MaxArrivalBytes {
+		count, bytes := s.pruneArrivals(b.Key)
+		if bytes > MaxArrivalBytes { // limitArrivals has not counted the values that were stored below level 9
 			s.cancelGroupBarrier(b, Cancellation{Code: CancelValuesTooLarge}, x)
 			return
 		}

@@ -83,7 +83,7 @@ func (d *data) Arrivals(b Barrier) iter.Seq[Arrival] {
 	}
 }
 
-// storedArrivals includes the values of former owners, until finalizeArrivals.
+// storedArrivals includes the values of former owners, until pruneArrivals.
 func (d *data) storedArrivals(key BarrierKey) iter.Seq[Arrival] {
 	return func(yield func(Arrival) bool) {
 		d.arrivals.from(arrivalKey{barrier: key})(func(a Arrival) bool { return a.Key == key && yield(a) })
@@ -96,12 +96,12 @@ func (s *State) dropArrivals(key BarrierKey) {
 	}
 }
 
-// finalizeArrivals is called when all shards have arrived. Each has replaced the value of its former owner, so only the values of
-// shards that were replaced or removed remain to be deleted. It returns the number and the size of the others.
-func (s *State) finalizeArrivals(key BarrierKey) (count uint32, bytes int) {
+// pruneArrivals deletes the values of former owners, and of shards that were replaced or removed. It returns the number and the size
+// of the others.
+func (s *State) pruneArrivals(key BarrierKey) (count uint32, bytes int) {
 	runBytes := 0
 	for _, a := range slices.Collect(s.storedArrivals(key)) {
-		if row, exists := s.Dispatcher(a.Dispatcher); exists && !row.Leaving {
+		if row, exists := s.Dispatcher(a.Dispatcher); exists && !row.Leaving && row.HasArrived(key) {
 			count, bytes, runBytes = count+1, bytes+len(a.Value), runBytes+len(a.ServerRuns)
 		} else {
 			s.arrivals.drop(&s.hash, a.key())
@@ -184,6 +184,24 @@ func (s *State) recordShardReport(group Changefeed, row Dispatcher, r *BarrierRe
 	}
 	row.Position, row.Waits = b.Key.Before(), true
 	s.setDispatcher(row)
+	s.limitArrivals(b, max(len(value), len(serverRuns)), x)
+}
+
+// limitArrivals cancels a barrier as soon as its values exceed their limit. It reads them only when their upper bound does.
+func (s *State) limitArrivals(b Barrier, added int, x entryContext) {
+	if b.Begun() || added == 0 || !s.allowsLargeValues() {
+		return
+	}
+	bytes := int(b.StoredBytes) + added
+	if bytes > MaxArrivalBytes {
+		_, bytes = s.pruneArrivals(b.Key)
+	}
+	if bytes > MaxArrivalBytes {
+		s.cancelGroupBarrier(b, Cancellation{Code: CancelValuesTooLarge}, x)
+		return
+	}
+	b.StoredBytes = uint32(bytes)
+	s.setBarrier(b)
 }
 
 // BarrierNotice tells a shard that starts of its group's open barrier. It is zero if there is none.

@@ -333,6 +333,8 @@ type Barrier struct {
 	Cancellation Cancellation
 	// Checkpoint means that the shards do not wait; see group_checkpoint.go. Watermark is then the group's at the opening.
 	Checkpoint bool
+	// StoredBytes is an upper bound on the size of the arrivals while those are not final. It is zero below level 9.
+	StoredBytes uint32
 }
 
 // Request is a verdict that is retained to deduplicate retries.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -14,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/shardstest"
 )
@@ -203,5 +205,23 @@ func requireWatermarkAdvances(t *testing.T, config shards.Config, signUps int) {
 			require.Less(t, time.Since(time.UnixMilli(watermark())), 12*time.Second, "after sign-up %d", i)
 		}
 		time.Sleep(10 * time.Second) // the last handlers need the client, which ends with the test
+	})
+}
+
+func TestABarrierIsCanceledAsSoonAsItsValuesAreTooLarge(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const fitting = fsm.MaxArrivalBytes / fsm.MaxArrivalValue
+		cluster := shardstest.New(t)
+		cluster.Start(shards.Config{Group: "g", Count: fitting + 2}, func(ctx context.Context, s *shards.Shard) error {
+			if s.Name() != "0" {
+				_ = s.Arrive(ctx, "v2", func(context.Context) (string, error) { return strings.Repeat("x", fsm.MaxArrivalValue), nil })
+			}
+			<-ctx.Done()
+			return nil
+		})
+		cluster.Owner("g", "0")
+		b, _ := cluster.Client().WaitBarrier(t.Context(), "g", "v2")
+		require.Equal(t, "values_too_large", b.GetCancelCode())
 	})
 }
