@@ -48,6 +48,12 @@ func (w *World) readGroupBarriers(s *fsm.State, sh *shape) {
 	for b := range s.GroupBarriers(&sh.feeds[0]) {
 		sh.groupBarriers = append(sh.groupBarriers, groupBarrierShape{b, w.storedArrivals(s, b)})
 	}
+	for d := range sh.rows {
+		row := &sh.rows[d]
+		t, _ := s.Table(row.Table)
+		wasNeverPlaced := row.Phase == fsm.Absent && row.PhaseAt == t.CreatedAt
+		row.latecomer = len(w.Tables) > 0 && wasNeverPlaced && t.CreatedAt > sh.groupBarrier(sh.newestBarrier()).OpenedAt
+	}
 	for i := range sh.nodes {
 		n := &sh.nodes[i]
 		for o := range s.BarrierOrders(n.incarnation) {
@@ -88,6 +94,9 @@ func (c *canon) groupBarriers(sh *shape) {
 		}
 		c.bool(b.Requested())
 		c.bool(b.Canceling)
+		for d := range sh.rows {
+			c.bool(sh.rows[d].latecomer)
+		}
 		orphans := false
 		for _, a := range b.arrivals {
 			if b.Arrived == 0 && sh.rank(a.dispatcher) < 0 {
@@ -214,7 +223,7 @@ func (w *World) buildShardReports(sh *shape, node int, reports ...fsm.BarrierRep
 }
 
 // checkArrivals checks that when the arrivals become final, each shard has exactly one, from its current placement. They never
-// change afterwards.
+// change afterwards. A shard that was added after the opening needs none until it is placed, since it has done no work.
 func checkArrivals(before, after *shape) error {
 	was, is := before.groupBarrier(after.newestBarrier()), after.groupBarrier(after.newestBarrier())
 	if is.Arrived == 0 {
@@ -229,7 +238,7 @@ func checkArrivals(before, after *shape) error {
 	shards := 0
 	for d := range after.rows {
 		row := &after.rows[d]
-		if row.Leaving {
+		if row.Leaving || row.latecomer {
 			continue
 		}
 		shards++

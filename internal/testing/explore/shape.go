@@ -62,6 +62,8 @@ type rowShape struct {
 	cells cells
 	// newcomer is set only in a world whose shards report numbers, since nothing else depends on it.
 	newcomer bool
+	// latecomer is set for a named shard that was added after the newest barrier had opened, and has never been placed.
+	latecomer bool
 	// write and pass are the barriers (index + 1) that the dispatcher is ordered to write and to pass, or 0.
 	write, pass uint8
 	// hold is the number of the barrier at which a shard's start order holds it, or 0.
