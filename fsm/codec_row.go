@@ -221,6 +221,7 @@ func (b *Barrier) code(c *wire.Coder) {
 		c.Bool(&b.Checkpoint)
 	}, func(c *wire.Coder) {
 		wire.Uint32(c, &b.StoredBytes)
+		c.Bool(&b.ExemptsLatecomers)
 	})
 }
 

@@ -91,6 +91,9 @@ func (s *State) grantAction(b Barrier, x entryContext) {
 			s.cancelGroupBarrier(b, Cancellation{Code: CancelValuesTooLarge}, x)
 			return
 		}
+		if count == 0 { // only latecomers are left, and the first to arrive ends this wait
+			return
+		}
 		b.Arrived = count
 	}
 	if !found {

@@ -209,6 +209,7 @@ func (s *State) openGroupBarrier(group Changefeed, b Barrier, timeoutMS uint64, 
 	if b.Checkpoint { // a later watermark could cover work that the shards have done after their arrivals
 		b.Watermark = group.Watermark.TS
 	}
+	b.ExemptsLatecomers = group.Group.Kind == GroupNamed && s.exemptsLatecomers()
 	group.Chain = b.Key.At
 	s.setChangefeed(group)
 	s.setBarrier(b)

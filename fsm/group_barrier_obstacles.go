@@ -101,6 +101,9 @@ func (d *data) outageFor(group *Changefeed, kind *Barrier) Cancellation {
 		}
 	}
 	for row := range d.AbsentDispatchers(group.ID) {
+		if d.IsExempt(row) {
+			continue
+		}
 		if d.keepsFailing(row) {
 			return d.outageOf(CancelShardFailing, row)
 		}

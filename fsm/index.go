@@ -220,7 +220,7 @@ func (s *State) updateTallies(row Dispatcher, sign int32) {
 	}
 	t, _ := s.Table(row.Table)
 	for _, key := range s.barriersConcerning(t) {
-		s.tallies.set(s.tallies.get(key).with(row, sign))
+		s.tallies.set(s.tallies.get(key).with(&t, row, sign))
 		s.markDirty(key)
 	}
 }
@@ -230,8 +230,8 @@ func (s *State) updateTallies(row Dispatcher, sign int32) {
 // A dispatcher that is being removed never passes the barrier, so it does not count as a member. It does count as behind, and so
 // delays the write permission: until it has stopped, it may write rows that precede the barrier, and those must not reach the
 // sink after it.
-func (t tally) with(row Dispatcher, sign int32) tally {
-	if row.isBehind(t.key, t.ofGroup) {
+func (t tally) with(table *Table, row Dispatcher, sign int32) tally {
+	if t.awaits(table, &row) {
 		t.behind += uint32(sign)
 	}
 	if row.Leaving {
@@ -247,6 +247,18 @@ func (t tally) with(row Dispatcher, sign int32) tally {
 	return t
 }
 
+func (t *tally) awaits(table *Table, row *Dispatcher) bool {
+	return row.isBehind(t.key, t.ofGroup) && !t.exempts(table, row)
+}
+
+func emptyTally(b *Barrier) tally {
+	sum := tally{key: b.Key, ofGroup: b.OfGroup(), isCheckpoint: b.Checkpoint}
+	if b.ExemptsLatecomers {
+		sum.latecomersAfter = b.OpenedAt
+	}
+	return sum
+}
+
 // isBehind reports whether the dispatcher has yet to reach a barrier. The position of a changefeed's dispatcher outlives its placement,
 // whereas a shard's arrival ends with it.
 func (d *Dispatcher) isBehind(key BarrierKey, isShard bool) bool {
@@ -258,10 +270,10 @@ func (d *Dispatcher) isBehind(key BarrierKey, isShard bool) bool {
 
 // recount computes a barrier's tally from scratch.
 func (d *data) recount(b Barrier) tally {
-	sum := tally{key: b.Key, ofGroup: b.OfGroup()}
+	sum := emptyTally(&b)
 	for t := range d.participatingTables(b) {
 		for row := range d.DispatchersOfTable(t.ID) {
-			sum = sum.with(row, 1)
+			sum = sum.with(&t, row, 1)
 		}
 	}
 	return sum

@@ -250,6 +250,9 @@ type tallies struct{ tree tree.Map[BarrierKey, tally] }
 type tally struct {
 	key     BarrierKey
 	ofGroup bool
+	// isCheckpoint and latecomersAfter decide which shards are exempt. The latter is a log index, or zero if none is.
+	isCheckpoint    bool
+	latecomersAfter uint64
 	// members counts the participants, behind the dispatchers that have not reached the key, and unpassed the members that
 	// have not passed it.
 	members, behind, unpassed uint32

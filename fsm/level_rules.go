@@ -155,3 +155,6 @@ func (d *data) allowsLargeValues() bool { return d.atRecordedLevel(Level9) }
 
 // Before, an arrival did not say in which runs of its database servers the shard had worked, so an action could commit after a failover.
 func (d *data) comparesServerRuns() bool { return d.atRecordedLevel(Level9) }
+
+// Before, a barrier waited for each named shard that was added while it was open, so a steady flow of them prevented it.
+func (d *data) exemptsLatecomers() bool { return d.atRecordedLevel(Level9) }

@@ -288,14 +288,15 @@ func (d *data) BarrierProgress(key BarrierKey) (members, behind, unpassed int) {
 // BarrierMissing yields the dispatchers that an open barrier is waiting for, in table and key order: those that have not
 // reached it or, once it is written, not passed it. A dispatcher that is being removed need not pass.
 func (d *data) BarrierMissing(b Barrier) iter.Seq[Dispatcher] {
-	isMissing := func(row Dispatcher) bool { return row.isBehind(b.Key, b.OfGroup()) }
+	sum := emptyTally(&b)
+	isMissing := func(t Table, row Dispatcher) bool { return sum.awaits(&t, &row) }
 	if b.Status == BarrierPassing {
-		isMissing = func(row Dispatcher) bool { return !row.Leaving && row.Position.Less(b.Key.At) }
+		isMissing = func(_ Table, row Dispatcher) bool { return !row.Leaving && row.Position.Less(b.Key.At) }
 	}
 	return func(yield func(Dispatcher) bool) {
 		for t := range d.participatingTables(b) {
 			for row := range d.DispatchersOfTable(t.ID) {
-				if isMissing(row) && !yield(row) {
+				if isMissing(t, row) && !yield(row) {
 					return
 				}
 			}

@@ -335,6 +335,8 @@ type Barrier struct {
 	Checkpoint bool
 	// StoredBytes is an upper bound on the size of the arrivals while those are not final. It is zero below level 9.
 	StoredBytes uint32
+	// ExemptsLatecomers is set in a group of named shards; see group_latecomers.go.
+	ExemptsLatecomers bool
 }
 
 // Request is a verdict that is retained to deduplicate retries.

@@ -61,7 +61,7 @@ func (d *data) IsNewcomer(group *Changefeed, row Dispatcher) bool {
 		return false
 	}
 	t, _ := d.Table(row.Table)
-	return row.PhaseAt == t.CreatedAt && t.CreatedAt > group.WatermarkAt
+	return row.wasNeverPlaced(&t) && t.CreatedAt > group.WatermarkAt
 }
 
 // hasNewcomers requires that no shard holds the watermark. Every absent shard is a newcomer then.

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/shards"
@@ -224,4 +225,38 @@ func TestABarrierIsCanceledAsSoonAsItsValuesAreTooLarge(t *testing.T) {
 		b, _ := cluster.Client().WaitBarrier(t.Context(), "g", "v2")
 		require.Equal(t, "values_too_large", b.GetCancelCode())
 	})
+}
+
+func TestShardsThatKeepBeingAddedDoNotProlongABarrier(t *testing.T) {
+	t.Parallel()
+	for _, request := range []func(*client.Client, context.Context, string, string) (*weirv1.GroupBarrier, error){
+		(*client.Client).RequestBarrier, (*client.Client).RequestCheckpoint,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			cluster, c := shardstest.New(t), newCounters()
+			_, err := cluster.Client().CreateGroup(t.Context(), &weirv1.CreateGroupRequest{Name: "g", Shards: []string{"first"}})
+			require.NoError(t, err)
+			cluster.Start(shards.Config{Group: "g"}, func(ctx context.Context, s *shards.Shard) error {
+				time.Sleep(time.Second)
+				return c.handle(ctx, s)
+			})
+			cluster.Owner("g", "first")
+			const signUps = 50
+			var ended atomic.Bool
+			go func() {
+				_, err := request(cluster.Client(), t.Context(), "g", "b")
+				ended.Store(err == nil)
+			}()
+			for i := range signUps {
+				time.Sleep(200 * time.Millisecond)
+				_, err := weirv1.NewGroupsClient(cluster.Client()).ChangeShards(t.Context(), &weirv1.ChangeShardsRequest{Group: "g", Add: []string{strconv.Itoa(i)}})
+				require.NoError(t, err)
+			}
+			require.True(t, ended.Load())
+			time.Sleep(10 * time.Second)
+			for i := range signUps {
+				require.Positive(t, c.add(strconv.Itoa(i), 0))
+			}
+		})
+	}
 }

@@ -45,8 +45,8 @@ func barrierMutants() []mutant {
 			id: "barrier-before-the-last-rows", rules: []string{"B40"},
 			breaks:   "a barrier is written while an owner that is being removed still writes earlier rows",
 			file:     "fsm/index.go",
-			old:      "if row.isBehind(t.key, t.ofGroup) {",
-			new:      "if !row.Leaving && row.isBehind(t.key, t.ofGroup) {",
+			old:      "if t.awaits(table, &row) {",
+			new:      "if !row.Leaving && t.awaits(table, &row) {",
 			catchers: []catcher{test("TestField_B40")},
 		},
 		{

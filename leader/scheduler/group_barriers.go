@@ -11,7 +11,7 @@ import (
 // Each wait is bounded, so that one shard which never arrives or reports cannot block the scheduler.
 
 const (
-	// barrierWaitMS is how long drains and resizes wait for one barrier.
+	// barrierWaitMS is how long drains, resizes, optimizations and new shards wait for one barrier.
 	barrierWaitMS = 60_000
 	// watermarkWaitMS is how long a new shard waits for an advance of the watermark.
 	watermarkWaitMS = 5_000
@@ -22,6 +22,15 @@ const (
 func (p *planner) awaitsBarrier() bool {
 	b, open := p.in.View.OpenGroupBarrier(p.group.ID)
 	return open && b.StopsShards() && !b.Begun() && p.nowMS-b.OpenedMS < barrierWaitMS
+}
+
+// wouldProlongBarrier reports whether the barrier would have to wait for a new shard, if that were placed; see fsm/group_latecomers.go.
+func (p *planner) wouldProlongBarrier(row fsm.Dispatcher) bool {
+	if !p.isGroup() || !p.awaitsBarrier() || !p.in.View.IsExempt(row) {
+		return false
+	}
+	_, behind, _ := p.in.View.BarrierProgress(p.group.BarrierKey(p.group.Chain.TS))
+	return behind > 0 // otherwise the barrier lacks a shard for its action
 }
 
 // isBlocked reports whether a dispatcher waits at a barrier. A shard that has arrived at a checkpoint works.

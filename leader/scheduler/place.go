@@ -104,7 +104,7 @@ func (p *planner) placeable(row fsm.Dispatcher) bool {
 	if p.in.Skip != nil && p.in.Skip(row) {
 		return false
 	}
-	if p.parked(row) || p.awaitsWatermark(row) {
+	if p.parked(row) || p.awaitsWatermark(row) || p.wouldProlongBarrier(row) {
 		return false
 	}
 	_, held := p.in.View.HeldBy(row)
