@@ -180,7 +180,7 @@ type BarrierOrder struct {
 	Action BarrierAction
 	// Permission is the number of the write permission.
 	Permission uint64
-	// Pairs lists the writer, or the placements that may pass.
+	// Pairs lists the writer, the placements that may pass, or the only shards that should arrive.
 	Pairs []Pair
 	// All releases every placement blocked at the key, provided the node's running set of the changefeed matches SetHash.
 	All     bool
@@ -193,7 +193,7 @@ type BarrierOrder struct {
 	// Traced is set if the barrier has traces. Moves then lists the tables that the write changes, and it must leave all others alone.
 	Traced bool
 	Moves  []TableMove
-	// Name is set for a group's barrier. Such an order applies to all shards of the worker, except that a write has Pairs and Arrivals.
+	// Name is set for a group's barrier. Such an order applies to all shards of the worker, unless it has Pairs.
 	Name     string
 	Arrivals []Arrival
 	// Checkpoint is set if the shards do not wait for the group's barrier.

@@ -222,6 +222,9 @@ func (b *Barrier) code(c *wire.Coder) {
 	}, func(c *wire.Coder) {
 		wire.Uint32(c, &b.StoredBytes)
 		c.Bool(&b.ExemptsLatecomers)
+		c.Uint64(&b.Round.First)
+		wire.Slice(c, &b.Round.Late, wire.Uint[DispatcherID])
+		c.Uint64(&b.Round.EndMS)
 	})
 }
 

@@ -218,6 +218,8 @@ func (d *data) noticeOf(group ChangefeedID) BarrierNotice {
 	switch {
 	case !open || (b.Checkpoint && b.Begun()):
 		return BarrierNotice{}
+	case b.AsksOnlyLateShards(): // only an order can name them
+		return BarrierNotice{}
 	case b.Begun():
 		return BarrierNotice{Key: b.Key, Name: b.Name, Action: ActionHold}
 	case b.Requested():
@@ -242,6 +244,8 @@ func (d *data) groupBarrierOrder(n *Node) BarrierOrder {
 	case b.Status == BarrierInWriting && b.WriterIncarnation == n.Incarnation:
 		o.Action, o.Permission, o.Pairs = ActionWrite, b.Permission, []Pair{{b.Writer, b.WriterEpoch}}
 		o.Token, o.Watermark = b.Token, b.Watermark
+	case b.AsksOnlyLateShards():
+		o.Action, o.Pairs = ActionArrive, b.latePairs()
 	case !b.Begun():
 		o.Action = d.noticeOf(group.ID).Action
 	}

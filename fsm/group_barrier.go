@@ -29,7 +29,8 @@ import (
 //	     +---deadline, cancellation, obstacle---------------------------> void
 //
 // group_action.go grants the permission, and group_barrier_obstacles.go and group_barrier_cancel.go have the paths to void.
-// group_checkpoint.go has the barriers at which no shard waits, to which the invariant does not apply.
+// group_checkpoint.go has the barriers at which no shard waits, to which the invariant does not apply. group_rounds.go and
+// group_latecomers.go keep slow and new shards from holding up the others.
 
 const (
 	// MaxBarrierShards bounds the arrivals of one barrier, which one order and one response carry.
@@ -95,7 +96,7 @@ func (d *data) GroupBarriers(group *Changefeed) iter.Seq[Barrier] {
 	return d.groupBarriersFrom(group.BarrierKey(group.Chain.TS))
 }
 
-// groupBarriersFrom counts down to the first gap, since most callers need only the newest. See trimGroupBarriers for the gaps.
+// groupBarriersFrom counts down to the first gap, since most callers need only the newest. Rounds and trimGroupBarriers leave gaps.
 func (d *data) groupBarriersFrom(newest BarrierKey) iter.Seq[Barrier] {
 	return func(yield func(Barrier) bool) {
 		key := newest
@@ -210,7 +211,7 @@ func (s *State) openGroupBarrier(group Changefeed, b Barrier, timeoutMS uint64, 
 		b.Watermark = group.Watermark.TS
 	}
 	b.ExemptsLatecomers = group.Group.Kind == GroupNamed && s.exemptsLatecomers()
-	group.Chain = b.Key.At
+	b.Round, group.Chain = s.firstRound(&b), b.Key.At
 	s.setChangefeed(group)
 	s.setBarrier(b)
 	return b
@@ -266,9 +267,13 @@ func (s *State) settleGroupBarrier(b Barrier, sum tally, x entryContext) {
 	case sum.members > MaxBarrierShards:
 		s.cancelGroupBarrier(b, Cancellation{Code: CancelTooManyShards}, x)
 	case b.DeadlineMS <= s.meta.TimeMS:
-		s.cancelGroupBarrier(b, s.overdue(b, sum), x)
+		s.cancelGroupBarrier(b, s.overdue(b), x)
+	case b.AsksOnlyLateShards():
+		s.advanceRound(b, sum)
 	case sum.behind == 0:
 		s.grantAction(b, x)
+	default:
+		s.advanceRound(b, sum)
 	}
 }
 
@@ -280,12 +285,17 @@ func (s *State) completeGroupBarrier(b Barrier, x entryContext) {
 
 // endGroupBarrier keeps the record apart from those of changefeeds, so that a busy group cannot make another forget its names.
 func (s *State) endGroupBarrier(b Barrier, result BarrierResult, x entryContext) {
-	s.barriers.drop(&s.hash, b.Key)
-	s.unindexBarrier(b)
-	s.releaseShards(b.Key.Changefeed)
+	s.closeGroupBarrier(b)
+	b.Round.Late = nil
 	b.Status, b.Result, b.EndedAt, b.EndedMS, b.Canceling = BarrierEnded, result, x.index, s.meta.TimeMS, false
 	s.endedBarriers.put(&s.hash, b)
 	s.trimGroupBarriers(&b)
+}
+
+func (s *State) closeGroupBarrier(b Barrier) {
+	s.barriers.drop(&s.hash, b.Key)
+	s.unindexBarrier(b)
+	s.releaseShards(b.Key.Changefeed)
 }
 
 // trimGroupBarriers counts the interval's checkpoints apart from the other barriers. They would otherwise push out a client's values

@@ -197,10 +197,11 @@ func (s *State) voidGroupBarriers(x entryContext) {
 	}
 }
 
-func (d *data) overdue(b Barrier, sum tally) Cancellation {
+func (d *data) overdue(b Barrier) Cancellation {
+	members, behind, _ := d.BarrierProgress(b.Key)
 	for row := range d.BarrierMissing(b) {
 		t, _ := d.Table(row.Table)
-		return Cancellation{Code: CancelDeadline, Subject: t.Name, Missing: sum.behind, Shards: sum.members, Phase: row.Phase}
+		return Cancellation{Code: CancelDeadline, Subject: t.Name, Missing: uint32(behind), Shards: uint32(members), Phase: row.Phase}
 	}
 	return Cancellation{Code: CancelDeadline}
 }

@@ -158,3 +158,6 @@ func (d *data) comparesServerRuns() bool { return d.atRecordedLevel(Level9) }
 
 // Before, a barrier waited for each named shard that was added while it was open, so a steady flow of them prevented it.
 func (d *data) exemptsLatecomers() bool { return d.atRecordedLevel(Level9) }
+
+// Before, the shards at a requested barrier waited for a late one until the deadline.
+func (d *data) collectsInRounds() bool { return d.atRecordedLevel(Level9) }

@@ -280,14 +280,21 @@ func (d *data) BarrierRecords() iter.Seq[Barrier] {
 }
 
 // BarrierProgress returns how many dispatchers participate in an open barrier, have not reached it, and have not passed it.
+// A shard that is not being asked does not count as behind.
 func (d *data) BarrierProgress(key BarrierKey) (members, behind, unpassed int) {
 	t := d.tallies.get(key)
+	if b, _ := d.Barrier(key); b.AsksOnlyLateShards() {
+		return int(t.members), d.countMissingLateShards(b), int(t.unpassed)
+	}
 	return int(t.members), int(t.behind), int(t.unpassed)
 }
 
 // BarrierMissing yields the dispatchers that an open barrier is waiting for, in table and key order: those that have not
 // reached it or, once it is written, not passed it. A dispatcher that is being removed need not pass.
 func (d *data) BarrierMissing(b Barrier) iter.Seq[Dispatcher] {
+	if b.AsksOnlyLateShards() {
+		return d.missingLateShards(b)
+	}
 	sum := emptyTally(&b)
 	isMissing := func(t Table, row Dispatcher) bool { return sum.awaits(&t, &row) }
 	if b.Status == BarrierPassing {

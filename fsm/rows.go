@@ -337,6 +337,7 @@ type Barrier struct {
 	StoredBytes uint32
 	// ExemptsLatecomers is set in a group of named shards; see group_latecomers.go.
 	ExemptsLatecomers bool
+	Round             Round
 }
 
 // Request is a verdict that is retained to deduplicate retries.

@@ -74,6 +74,9 @@ func covers(before, o *fsm.BarrierOrder) bool {
 	if before.Action != o.Action || before.Permission != o.Permission || before.All != o.All || before.SetHash != o.SetHash {
 		return false
 	}
+	if o.Action == fsm.ActionArrive { // without pairs, it asks all shards
+		return slices.Equal(before.Pairs, o.Pairs)
+	}
 	for _, p := range o.Pairs {
 		if !slices.Contains(before.Pairs, p) {
 			return false

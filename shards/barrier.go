@@ -18,7 +18,7 @@ type Barrier struct {
 	// higher one, as does each later barrier, also after a restore of the cluster. When the same shard calls the action again after an
 	// error, Token is unchanged, so the store must accept an equal one. It does not fit a float64, and is 0 below feature level 9.
 	Token uint64
-	// Sequence is the barrier's number in its group, and is the same in every attempt. Canceled barriers leave gaps. It goes back when
+	// Sequence is the barrier's number in its group, and is the same in every attempt. It can have gaps. It goes back when
 	// the cluster is restored or the group is created again, so only Token can fence.
 	Sequence uint64
 	// Watermark is the group's watermark when the action first began. Every shard had reached it. For a checkpoint it
@@ -35,7 +35,8 @@ type Arrival struct {
 }
 
 // ErrBarrierCanceled matches the error of [Shard.Arrive] for a barrier that has ended without completing. The shard may write again. If
-// it has found the barrier in its stream, it must not continue past it.
+// it has found the barrier in its stream, it must not continue past it. A requested barrier also returns it while another shard is late,
+// and [Shard.Barriers] then delivers the name again.
 var ErrBarrierCanceled = worker.ErrBarrierCanceled
 
 // Barriers returns a channel that receives the name of a barrier that a client has requested. Call [Shard.Arrive] with it at the next

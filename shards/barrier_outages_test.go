@@ -260,3 +260,50 @@ func TestShardsThatKeepBeingAddedDoNotProlongABarrier(t *testing.T) {
 		})
 	}
 }
+
+func TestALateShardStopsNobodyAndTheBarrierCompletesAfterIt(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		cluster, c := shardstest.New(t), newCounters()
+		c.deaf.Store("1")
+		startPair(cluster, c.config(actionOf(time.Second)), c.handle)
+		wait := requestBarrier(t, cluster, "b")
+		c.requireWorking(t)
+		time.Sleep(5 * time.Second)
+		g, err := cluster.Client().Group(t.Context(), "g", nil)
+		require.NoError(t, err)
+		require.Contains(t, g.GetBarrier().GetWaitsFor(), "1 of 4 shards to arrive; the first is shard 1")
+		require.Equal(t, "BARRIER_WAITING", g.GetConcerns()[0].GetReason())
+
+		c.deaf.Store("")
+		_, err = wait()
+		require.NoError(t, err)
+		c.requireConsistent(t, 1)
+		all, err := cluster.Client().GroupBarriers(t.Context(), "g", nil)
+		require.NoError(t, err)
+		require.Len(t, all, 1)
+	})
+}
+
+func TestShardsThatAreAllSlowMeet(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		cluster, c := shardstest.New(t), newCounters()
+		startPair(cluster, c.config(actionOf(time.Second)), func(ctx context.Context, s *shards.Shard) error {
+			for step := time.Duration(45+15*s.Keys().Number) * time.Second; actionOf(step)(ctx, s) == nil; c.add(s.Name(), 1) {
+				select {
+				case name := <-s.Barriers():
+					_ = s.Arrive(ctx, name, c.valueOf(s)) // it continues after a cancellation too
+				default:
+				}
+			}
+			return nil
+		})
+		for _, name := range []string{"first", "second", "third"} {
+			_, err := requestBarrier(t, cluster, name)()
+			require.NoError(t, err)
+			time.Sleep(37 * time.Second)
+		}
+		c.requireConsistent(t, 3)
+	})
+}

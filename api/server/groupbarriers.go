@@ -109,6 +109,11 @@ func findGroupBarrier(view *fsm.View, group *fsm.Changefeed, name string, number
 	if b, _ := view.GroupBarrier(group.BarrierKey(number)); b.Name == name {
 		return b, true
 	}
+	for b := range view.GroupBarriers(group) {
+		if b.Name == name && b.HasHadNumber(number) {
+			return b, true
+		}
+	}
 	return fsm.Barrier{}, false
 }
 

@@ -108,6 +108,7 @@ func barrierLine(v *fsm.View, b fsm.Barrier) string {
 		line.add("%s", b.Result)
 	}
 	line.addIf(b.Arrived != 0, "arrived=%d", b.Arrived)
+	line.addIf(b.AsksOnlyLateShards(), "late=%d", len(b.Round.Late))
 	line.addIf(b.Canceling, "canceling")
 	line.addIf(b.NotBegun, "not-begun")
 	line.addIf(b.Unknown, "unknown")

@@ -21,7 +21,7 @@ const (
 // Checkpoints do not count: they can follow each other without a pause, and only the moved shard has to arrive again.
 func (p *planner) awaitsBarrier() bool {
 	b, open := p.in.View.OpenGroupBarrier(p.group.ID)
-	return open && b.StopsShards() && !b.Begun() && p.nowMS-b.OpenedMS < barrierWaitMS
+	return open && b.GathersAllShards() && p.nowMS-b.OpenedMS < barrierWaitMS
 }
 
 // wouldProlongBarrier reports whether the barrier would have to wait for a new shard, if that were placed; see fsm/group_latecomers.go.

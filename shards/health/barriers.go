@@ -211,6 +211,9 @@ func (e *Evaluator) waitingBarrier(c *census, b fsm.Barrier) (Finding, bool) {
 		Cause:   advice.Sentence("it waits for " + w.For), Detail: fmt.Sprintf("barrier %s waits for %s", b.Name, w.For),
 		Command: "weir group get " + e.group.Name,
 	}
+	if b.AsksOnlyLateShards() {
+		f.Summary = fmt.Sprintf("Barrier %s of group %s waits for late shards, while the others work.", b.Name, e.group.Name)
+	}
 	force := "To give it up, run: weir group barrier --cancel --force " + arguments
 	switch {
 	case w.Actor != nil && w.Actor.Failure != "":

@@ -84,7 +84,7 @@ func TestEveryFieldOfEveryRowIsDecidedOn(t *testing.T) {
 			"GrantedAt": when, "WrittenAt": when, "EndedAt": when, "OpenedMS": when, "OpenedBy": taken, "DeadlineMS": when,
 			"StuckAt": taken, "Notes": shown, "Seq": number, "Name": follows, "By": shown, "BegunAt": when, "GrantedMS": when, "EndedMS": when,
 			"Arrived": follows, "Canceling": taken, "Repeated": follows, "Token": number, "Watermark": shown, "Cancellation": shown,
-			"Checkpoint": constant, "StoredBytes": "far below its limit in every world", "ExemptsLatecomers": constant,
+			"Checkpoint": constant, "StoredBytes": "far below its limit in every world", "ExemptsLatecomers": constant, "Round": when,
 		}},
 	} {
 		typ := reflect.TypeOf(c.row)

@@ -243,3 +243,22 @@ def test_an_action_fails_while_the_store_does_not_show_its_commit(weir_cluster, 
           barrier_committed=lambda _, name: len(attempts) == 3)
     client.wait_barrier("v2", timeout=30)
     assert len(attempts) == 3
+
+
+def test_a_late_shard_stops_nobody_and_the_barrier_completes_after_it(weir_cluster, client):
+    results, other_has_continued = [], threading.Event()
+
+    def handler(shard):
+        if shard.name == "1":
+            assert other_has_continued.wait(60)
+        while name := shard.wait_for_barrier():
+            try:
+                shard.arrive(name)
+                results.append(shard.name)
+            except weir.BarrierCanceled:
+                assert shard.wait_for_barrier(0.2) is None
+                other_has_continued.set()
+
+    start(weir_cluster, handler)
+    assert len(client.request_barrier("b", timeout=30).arrivals) == 2
+    eventually(lambda: sorted(results) == ["0", "1"])

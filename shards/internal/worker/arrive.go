@@ -191,7 +191,9 @@ func (s *Shard) arriveAtCheckpoint(ctx context.Context, name string, value Value
 }
 
 // isAskedBy reports whether the shard should arrive at its next clean point.
-func (s *Shard) isAskedBy(m *meeting) bool { return m.asksAll() && s.arrival.handedOver.Load() != m }
+func (s *Shard) isAskedBy(m *meeting) bool {
+	return m.asks(s.placement.Pair.Dispatcher) && s.arrival.handedOver.Load() != m
+}
 
 // ArriveByPolls declares that the shard's polls arrive at requested barriers.
 func (s *Shard) ArriveByPolls() error {
@@ -204,7 +206,8 @@ func (s *Shard) ArriveByPolls() error {
 // Asked reports whether a requested barrier is open. If not, changed is closed when that may have changed.
 func (s *Shard) Asked() (asked bool, changed <-chan struct{}) {
 	m := s.arrival.barriers.newest.Load()
-	return s.isAskedBy(m), m.superseded
+	changed = m.nextChange()
+	return s.isAskedBy(m), changed
 }
 
 // ArriveIfAsked arrives at the open requested barrier, if there is one, and returns when the shard may continue. It waits with the
@@ -284,7 +287,8 @@ func (s *Shard) arriveAt(ctx context.Context, name string, value ValueFunc) erro
 	}
 	asksStore := isInStream && s.worker.BarrierCommitted != nil
 	for {
-		switch m := s.arrival.barriers.newest.Load(); {
+		m := s.arrival.barriers.newest.Load()
+		switch changed := m.nextChange(); {
 		case m.isOpen() && m.Name == name && !m.Checkpoint:
 			return s.meet(ctx, m, value)
 		case s.isAskedBy(m):
@@ -292,18 +296,18 @@ func (s *Shard) arriveAt(ctx context.Context, name string, value ValueFunc) erro
 				return err
 			}
 		default:
-			if ended, err := s.seek(ctx, name, m, asksStore); ended || err != nil {
+			if ended, err := s.seek(ctx, name, changed, asksStore); ended || err != nil {
 				return err
 			}
 		}
 	}
 }
 
-// seek asks the leader to open a barrier. It returns when there is a later barrier than known, or the named one turns out to have ended.
+// seek asks the leader to open a barrier. It returns when changed is closed, or the named one turns out to have ended.
 //
 // The cluster forgets old names, and does not notice that a store has lost a commit. So the store is asked first. Its response stays
 // true during the wait, because the action cannot run without this shard.
-func (s *Shard) seek(ctx context.Context, name string, known *meeting, asksStore bool) (ended bool, err error) {
+func (s *Shard) seek(ctx context.Context, name string, changed <-chan struct{}, asksStore bool) (ended bool, err error) {
 	if asksStore {
 		committed, err := s.worker.BarrierCommitted(ctx, s, name)
 		if err != nil {
@@ -321,7 +325,7 @@ func (s *Shard) seek(ctx context.Context, name string, known *meeting, asksStore
 	defer blocked.Stop()
 	for {
 		select {
-		case <-known.superseded:
+		case <-changed:
 			return false, nil
 		case <-found.answered:
 			return true, resultOf(name, found.canceled)
@@ -338,7 +342,7 @@ func (s *Shard) seek(ctx context.Context, name string, known *meeting, asksStore
 
 func resultOf(name string, canceled bool) error {
 	if canceled {
-		return fmt.Errorf("%w; its name is %q, and weir group barriers says why", ErrBarrierCanceled, name)
+		return fmt.Errorf("%w; its name is %q, and weir group barriers says why, or that it will ask the shard again", ErrBarrierCanceled, name)
 	}
 	return nil
 }

@@ -40,6 +40,10 @@ type meeting struct {
 	ended      chan struct{} // closed when canceled is set
 	canceled   bool
 
+	// late has the only shards that are asked until widened is closed; see fsm/group_rounds.go. It does not change.
+	late    []fsm.Pair
+	widened chan struct{} // also closed when a later barrier is known
+
 	// Guarded by the incarnation's lock.
 	waiters    map[session.Pair]*waiter
 	uncounted  int           // waiters whose arrival the leader has not confirmed
@@ -93,14 +97,38 @@ type barriers struct {
 
 func newBarriers(node *noderuntime.Node, inc *noderuntime.Incarnation) *barriers {
 	b := &barriers{inc: inc, node: node, awaited: map[*meeting]bool{}, searches: map[string]*search{}, shards: map[session.Pair]*Shard{}}
-	none := newMeeting(fsm.BarrierNotice{})
+	none := newMeeting(fsm.BarrierNotice{}, nil)
 	close(none.ended)
 	b.newest.Store(none)
 	return b
 }
 
-func newMeeting(n fsm.BarrierNotice) *meeting {
-	return &meeting{BarrierNotice: n, superseded: make(chan struct{}), ended: make(chan struct{}), waiters: map[session.Pair]*waiter{}}
+func newMeeting(n fsm.BarrierNotice, late []fsm.Pair) *meeting {
+	m := &meeting{
+		BarrierNotice: n, late: late, waiters: map[session.Pair]*waiter{},
+		superseded: make(chan struct{}), ended: make(chan struct{}), widened: make(chan struct{}),
+	}
+	if len(late) == 0 {
+		m.widen()
+	}
+	return m
+}
+
+// widen reports whether it has changed anything.
+func (m *meeting) widen() bool {
+	wasNarrow := !isClosed(m.widened)
+	if wasNarrow {
+		close(m.widened)
+	}
+	return wasNarrow
+}
+
+// nextChange returns a channel that is closed when a shard that is not asked may be. Call it before asks.
+func (m *meeting) nextChange() <-chan struct{} {
+	if isClosed(m.widened) {
+		return m.superseded
+	}
+	return m.widened
 }
 
 func (m *meeting) isOpen() bool { return !isClosed(m.ended) }
@@ -114,29 +142,40 @@ func (m *meeting) forgetWritten(permission uint64) {
 	}
 }
 
-// asksAll reports whether every shard should arrive at its next clean point.
-func (m *meeting) asksAll() bool { return m.Action == fsm.ActionArrive && m.isOpen() }
+// asks reports whether a shard should arrive at its next clean point.
+func (m *meeting) asks(shard fsm.DispatcherID) bool {
+	isIncluded := isClosed(m.widened) || slices.Contains(m.late, fsm.Pair{Dispatcher: shard})
+	return m.Action == fsm.ActionArrive && m.isOpen() && isIncluded
+}
 
 // learn returns the meeting that an order is about, or nil if a later one is known. Orders never go back, so that is only a precaution.
-func (b *barriers) learn(n fsm.BarrierNotice) *meeting {
+func (b *barriers) learn(n fsm.BarrierNotice, late []fsm.Pair) *meeting {
 	old := b.newest.Load()
 	switch order := cmp.Or(cmp.Compare(n.Key.Changefeed, old.Key.Changefeed), n.Key.At.Compare(old.Key.At)); {
 	case order == 0:
+		if n.Action == fsm.ActionArrive && len(late) == 0 && old.widen() {
+			b.offer(old)
+		}
 		return old
 	case order < 0:
 		return nil
 	}
-	m := newMeeting(n)
+	m := newMeeting(n, late)
 	if n.Action == fsm.ActionArrive && !n.Checkpoint {
 		b.requested = append(b.requested[max(len(b.requested)-fsm.KeptGroupBarriers, 0):], n.Name)
 	}
 	b.newest.Store(m)
 	close(old.superseded)
+	old.widen()
 	old.reportAt = 0 // it has ended, and the response will say how
+	b.offer(m)
+	return m
+}
+
+func (b *barriers) offer(m *meeting) {
 	for _, s := range b.shards {
 		s.offer(m)
 	}
-	return m
 }
 
 // wasRequested takes the incarnation's lock.
@@ -153,14 +192,18 @@ func (b *barriers) join(s *Shard) *meeting {
 	if notice.Action == 0 {
 		return nil
 	}
-	if m := b.learn(notice); notice.Action == fsm.ActionHold {
+	if m := b.learn(notice, nil); notice.Action == fsm.ActionHold {
 		return m
 	}
 	return nil
 }
 
 func (b *barriers) obey(o *fsm.BarrierOrder) {
-	m := b.learn(fsm.BarrierNotice{Key: o.Key, Name: o.Name, Action: o.Action, Checkpoint: o.Checkpoint})
+	var late []fsm.Pair
+	if o.Action == fsm.ActionArrive {
+		late = o.Pairs
+	}
+	m := b.learn(fsm.BarrierNotice{Key: o.Key, Name: o.Name, Action: o.Action, Checkpoint: o.Checkpoint}, late)
 	switch {
 	case m == nil:
 	case o.Action == fsm.ActionPass || o.Action == fsm.ActionCancel:
@@ -188,9 +231,7 @@ func (b *barriers) end(m *meeting, canceled bool) {
 		b.inc.Wake()
 	}
 	if m == b.newest.Load() {
-		for _, s := range b.shards {
-			s.offer(m)
-		}
+		b.offer(m)
 	}
 }
 
@@ -218,7 +259,8 @@ func (b *barriers) addWaiter(m *meeting, s *Shard, value string) *waiter {
 // hurry makes the report due if there is nothing to wait for.
 func (b *barriers) hurry(m *meeting) bool {
 	complete := m.uncounted > 0 && len(m.waiters) >= len(b.shards)
-	if complete || isClosed(m.superseded) {
+	isLate := m.uncounted > 0 && !isClosed(m.widened)
+	if complete || isLate || isClosed(m.superseded) {
 		m.reportAt = 0
 	}
 	return m.reportAt == 0

@@ -71,7 +71,7 @@ class Barrier:
     an equal one. It does not fit a float, and is 0 outside an action and below feature level 9.
     """
     sequence: int = field(default=0, kw_only=True)
-    """The barrier's number in its group, which is the same in every attempt. Canceled barriers leave gaps.
+    """The barrier's number in its group, which is the same in every attempt. It can have gaps.
 
     It goes back when the cluster is restored or the group is created again, so only the token can fence.
     """
@@ -198,7 +198,7 @@ class Participant:
 
     def is_asked_by(self, meeting: Meeting) -> bool:
         """Reports whether the shard should arrive at its next clean point."""
-        return meeting.asks_all and self._handed_over is not meeting
+        return meeting.asks(self.pair) and self._handed_over is not meeting
 
     def requested(self) -> str | None:
         self.decide_by(BY_HANDLER)
@@ -295,7 +295,7 @@ class Participant:
             raise WeirError("SHARD_STOPPING", "the shard is being stopped; leave the barrier to its next owner")
 
     def _seek(self, name: str, known: Meeting, is_committed: Callable[[], object] | None) -> Steps[bool]:
-        """Returns False when there is a later barrier than `known`, or True if the named one has completed.
+        """Returns False when `known` asks the shard or has a successor, or True if the named barrier has completed.
 
         The cluster forgets old names, and does not notice that a store has lost a commit. So the store is asked first.
         Its response stays true during the wait, because the action cannot run without this shard.
@@ -308,7 +308,7 @@ class Participant:
         self._ownership.set_stall(self, "BARRIER_BLOCKED", detail, now(), BLOCKED_AFTER)
         try:
             with self._waiting():
-                while self.barriers.newest is known and not search.has_ended:
+                while self.barriers.newest is known and not self.is_asked_by(known) and not search.has_ended:
                     self._check()
                     yield None
         finally:

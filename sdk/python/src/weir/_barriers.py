@@ -36,7 +36,9 @@ class Meeting:
         self.is_checkpoint: bool = notice.checkpoint
         self.canceled = False
         self.is_in_stream = notice.action == pb.BARRIER_ACTION_FIND
-        self._is_requested = notice.action == pb.BARRIER_ACTION_ARRIVE
+        self.is_requested = notice.action == pb.BARRIER_ACTION_ARRIVE
+        # The only shards that are asked, while some are late. It is empty if all are.
+        self.late = frozenset(pair.dispatcher for pair in notice.pairs if self.is_requested)
         self.values: dict[Pair, str] = {}  # of the shards that have arrived
         self.server_runs: dict[Pair, str] = {}  # of the same shards
         self.uncounted: set[Pair] = set()  # those whose arrival the leader has not confirmed
@@ -44,10 +46,10 @@ class Meeting:
         self.write: pb.BarrierOrder | None = None  # the latest permission to run the action
         self.written: pb.BarrierReport | None = None
 
-    @property
-    def asks_all(self) -> bool:
-        """Whether every shard should arrive at its next clean point."""
-        return self._is_requested and self.is_open
+    def asks(self, pair: Pair) -> bool:
+        """Reports whether a shard should arrive at its next clean point."""
+        late = self.late
+        return self.is_requested and self.is_open and (not late or pair[0] in late)
 
     def report(self) -> pb.BarrierReport:
         """Returns the action's outcome, or else the new arrivals. Without any, it repeats one to get a response."""
@@ -150,10 +152,13 @@ class Barriers:
         """Returns None if a later barrier is known."""
         old = self.newest
         known, named = ((key.changefeed_id, key.at.ts) for key in (old.key, notice.key))
+        if named == known and old.late and notice.action == pb.BARRIER_ACTION_ARRIVE and not notice.pairs:
+            old.late = frozenset()
+            self._notify_all()
         if named <= known:
             return old if named == known else None
         meeting = Meeting(notice)
-        if meeting.asks_all and not notice.checkpoint:  # first, because the shards read both without the lock
+        if meeting.is_requested and not notice.checkpoint:  # first, because the shards read both without the lock
             self.requested = (*self.requested[-KEPT_NAMES:], notice.name)
         self.newest = meeting
         old.report_at = 0.0  # it has ended, and the response will say how
@@ -186,7 +191,8 @@ class Barriers:
 
     def _hurry(self, meeting: Meeting) -> None:
         """Makes the report due if there is nothing to wait for."""
-        if (meeting.uncounted and len(meeting.values) >= len(self._shards)) or meeting is not self.newest:
+        is_complete = meeting.late or len(meeting.values) >= len(self._shards)
+        if (meeting.uncounted and is_complete) or meeting is not self.newest:
             meeting.report_at = 0.0
             self._wake()
 
