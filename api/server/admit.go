@@ -26,6 +26,7 @@ const (
 func (s *Server) AdmitOperator(
 	ctx context.Context, req *weirv1.AdmitOperatorRequest,
 ) (*weirv1.AdmitOperatorResponse, error) {
+	s.awaitArrivals(ctx, req.GetOperator())
 	v, err := s.mutate(ctx, req)
 	if err != nil {
 		return nil, err

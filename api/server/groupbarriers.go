@@ -42,6 +42,27 @@ func (s *Server) awaitTurn(ctx context.Context, req *weirv1.RequestBarrierReques
 	}
 }
 
+// moveWaitMS is the age of a barrier up to which a move waits for it.
+const moveWaitMS = 5_000
+
+// awaitArrivals holds the move of a shard back while a barrier is stopping its group. Each move drops an arrival, so a series of them
+// would keep the other shards waiting. It is best effort, like awaitTurn.
+func (s *Server) awaitArrivals(ctx context.Context, op *weirv1.OperatorSpec) {
+	view, ok := s.host.Applied()
+	if !ok || op.GetKind() != weirv1.OperatorKind_OPERATOR_KIND_MOVE {
+		return
+	}
+	mayMove := func(view *fsm.View, group *fsm.Changefeed) bool {
+		b, open := view.OpenGroupBarrier(group.ID)
+		return !open || !b.GathersAllShards() || view.Meta().TimeMS-b.OpenedMS >= moveWaitMS
+	}
+	row, _ := view.Dispatcher(fsm.DispatcherID(op.GetDispatcher()))
+	shard, _ := view.Table(row.Table)
+	if group, found := view.ChangefeedByID(shard.Changefeed); found && !mayMove(view, &group) {
+		_, _, _, _ = s.awaitGroup(ctx, &weirv1.GetGroupBarrierRequest{Group: group.Name, WaitMs: moveWaitMS}, mayMove) //nolint:dogsled // see above
+	}
+}
+
 // CancelBarrier implements weir.v1.
 func (s *Server) CancelBarrier(ctx context.Context, req *weirv1.CancelBarrierRequest) (*weirv1.CancelBarrierResponse, error) {
 	v, err := s.mutate(ctx, req)
