@@ -56,6 +56,7 @@ var vocabulary = []meaning{
 	{name: "retries", share: 60, does: "the client requests a canceled barrier again", needs: list(hasBarriers)},
 	{name: "impatient", share: 35, does: "barriers have a deadline of 3 s", needs: list(hasBarriers)},
 	{name: "checkpoints", share: 35, does: "the group takes a checkpoint each second, with such an action"},
+	{name: "by-name", share: 40, does: "a client also requests a checkpoint every 3 s", needs: list("checkpoints")},
 	{name: "watermark", share: 45, does: "the shards report how far their events are handled", needs: list(readsEvents)},
 	{name: "deadline", share: 60, does: "the progress deadline is 4 s"},
 	{name: "lag", share: 25, does: "the workers report the lag, with a limit of 5 s", needs: list(readsEvents)},

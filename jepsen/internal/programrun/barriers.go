@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/jepsen/internal/checker"
 	"github.com/weir-project/weir/jepsen/internal/sleep"
@@ -15,6 +16,7 @@ import (
 const (
 	requestClient = "a requested barrier"
 	streamClient  = "a barrier in the stream"
+	namedClient   = "a requested checkpoint"
 	// The leader opens checkpoints, so the harness only waits for their commits.
 	checkpointClient = "a checkpoint"
 )
@@ -23,18 +25,37 @@ const (
 type ending struct {
 	checker.Ending
 	span
-	inStream bool
+	inStream, isCheckpoint bool
 }
 
-// requestBarriers is a client that takes regular checkpoints.
+// requestBarriers is a client that requests regular barriers.
 func (r *run) requestBarriers(ctx context.Context) {
 	for number := 1; r.program.Has("requests") && r.pauseClient(ctx, 2*time.Second); number++ {
 		name, from := fmt.Sprintf("request-%d", number), r.expectBarrier(requestClient)
-		b, _ := r.client.RequestBarrier(ctx, group, name)
+		b := r.request(ctx, r.client.RequestBarrier, name)
 		if isVoid(b) && r.program.Has("retries") {
-			b, _ = r.client.RequestBarrier(ctx, group, name)
+			b = r.request(ctx, r.client.RequestBarrier, name)
 		}
 		r.noteEnding(requestClient, b, from)
+	}
+}
+
+// requestCheckpoints competes with the interval, and with the other clients.
+func (r *run) requestCheckpoints(ctx context.Context) {
+	for number := 1; r.program.Has("by-name") && r.pauseClient(ctx, 3*time.Second); number++ {
+		name, from := fmt.Sprintf("checkpoint-%d", number), r.expectBarrier(namedClient)
+		r.noteEnding(namedClient, r.request(ctx, r.client.RequestCheckpoint, name), from)
+	}
+}
+
+// request returns nil for a rejection. In a program with two such clients, each waits for the other's barrier.
+func (r *run) request(ctx context.Context, call func(context.Context, string, string) (*weirv1.GroupBarrier, error), name string) *weirv1.GroupBarrier {
+	for {
+		b, err := call(ctx, group, name)
+		if client.Reason(err) != "BARRIER_OPEN" || !r.program.Has("by-name") {
+			return b
+		}
+		sleep.For(ctx, 100*time.Millisecond)
 	}
 }
 
@@ -69,11 +90,11 @@ func (r *run) pauseClient(ctx context.Context, pause time.Duration) bool {
 }
 
 // expectBarrier keeps the time of an earlier attempt, so that a client whose barriers all fail becomes overdue.
-func (r *run) expectBarrier(client string) time.Duration {
+func (r *run) expectBarrier(who string) time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if _, waits := r.barrierDue[client]; !waits || r.canceling {
-		r.barrierDue[client] = r.now()
+	if _, waits := r.barrierDue[who]; !waits || r.canceling {
+		r.barrierDue[who] = r.now()
 	}
 	return r.now()
 }
@@ -88,7 +109,7 @@ func isVoid(b *weirv1.GroupBarrier) bool {
 }
 
 // noteEnding ignores a barrier that was rejected, or whose outcome is unknown.
-func (r *run) noteEnding(client string, b *weirv1.GroupBarrier, from time.Duration) {
+func (r *run) noteEnding(who string, b *weirv1.GroupBarrier, from time.Duration) {
 	if !isCompleted(b) && !isVoid(b) {
 		return
 	}
@@ -99,9 +120,9 @@ func (r *run) noteEnding(client string, b *weirv1.GroupBarrier, from time.Durati
 	r.log.Printf("barrier %s is %v after %d ms %s", b.GetName(), b.GetState(), b.GetOpenMs(), b.GetCancelCause())
 	r.locked(func() {
 		outcome := checker.Ending{Barrier: b.GetName(), Completed: isCompleted(b), Values: strings.Join(values, " ")}
-		r.endings = append(r.endings, ending{outcome, span{from, r.now()}, client == streamClient})
+		r.endings = append(r.endings, ending{outcome, span{from, r.now()}, who == streamClient, who == namedClient})
 		if isCompleted(b) {
-			delete(r.barrierDue, client)
+			delete(r.barrierDue, who)
 		}
 	})
 }
@@ -111,8 +132,8 @@ func (r *run) cancelBarriers(ctx, lasting context.Context) error {
 	r.locked(func() { r.canceling = true })
 	defer r.locked(func() {
 		r.canceling = false
-		for client := range r.barrierDue {
-			r.barrierDue[client] = r.now()
+		for who := range r.barrierDue {
+			r.barrierDue[who] = r.now()
 		}
 	})
 	repeat(lasting, 100*time.Millisecond, func() {

@@ -112,7 +112,7 @@ func (r *run) judge(ctx context.Context) (*Result, error) {
 		findings = r.watch(live)
 		stop()
 	})
-	for _, task := range []func(context.Context){r.produce, r.workers.supervise, r.requestBarriers, r.followStream} {
+	for _, task := range []func(context.Context){r.produce, r.workers.supervise, r.requestBarriers, r.requestCheckpoints, r.followStream} {
 		background.Go(func() { task(live) })
 	}
 	errs := make([]error, len(r.program))

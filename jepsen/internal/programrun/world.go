@@ -139,7 +139,8 @@ func (r *run) records(ctx context.Context, complete bool) (*checker.ProgramRecor
 	for _, e := range r.endings {
 		// A barrier in the stream is found again after a failover, but nothing repeats a request.
 		isLost := r.lost.from <= e.to && e.from <= r.lost.to && (!e.inStream || !complete)
-		e.NeedsAction = (r.program.Has("action") || r.actionSince < e.from) && !isLost
+		hasAction := e.isCheckpoint || r.program.Has("action") || r.actionSince < e.from
+		e.NeedsAction = hasAction && !isLost
 		records.Endings = append(records.Endings, e.Ending)
 	}
 	return records, eventually(ctx, 30*time.Second, func() error { // the store may still be recovering
