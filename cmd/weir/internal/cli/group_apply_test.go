@@ -43,6 +43,24 @@ func TestApplyMakesAGroupMatchItsFile(t *testing.T) {
 	})
 }
 
+func TestTheIntervalOfCheckpointsIsSetByFlagAndByFile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newClusterRig(t)
+		const plain = "name: g\ncount: 2\n"
+		requireExport := func(interval string) { require.Equal(t, plain+interval, r.must("group get g --export").stdout) }
+		r.must("group create g --shards 2 --checkpoint-every 10s")
+		requireExport("checkpoint_every: 10s\n")
+		r.must("group update g --checkpoint-every 30s")
+		r.must(applyLine(t, plain))
+		requireExport("checkpoint_every: 30s\n")
+		require.Contains(t, r.must(applyLine(t, plain+"checkpoint_every: 5s\n")).stdout, "~ checkpoint_every: 30s -> 5s\n")
+		requireExport("checkpoint_every: 5s\n")
+		r.fails(applyLine(t, plain+"checkpoint_every: 10ms\n"), ExitUsage, "from 1s to 24h")
+		r.must("group update g --checkpoint-every 0")
+		requireExport("")
+	})
+}
+
 func TestAnExportAppliesWithoutADifference(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newClusterRig(t)
