@@ -210,9 +210,11 @@ func TestASuccessorArrivesAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster, c := shardstest.New(t), newCounters()
 		_, b := startPair(cluster, c.config(actionOf(0)), c.handle)
-		c.deaf.Store("3")
+		c.deaf.Store("2")
 		time.Sleep(time.Second)
 		wait := requestBarrier(t, cluster, "one")
+		time.Sleep(20 * time.Second) // after so late a shard, the others wait long enough for the move
+		c.deaf.Store("3")
 		time.Sleep(3 * time.Second)
 		first := c.add("0", 0)
 		cluster.Move("0", b)
