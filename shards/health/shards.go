@@ -16,7 +16,7 @@ const (
 	// same for the start after an error.
 	handoverMS = 3_000
 	restartMS  = 1_000
-	// waveMS is how long the scheduler may hold a new shard back, so that the watermark can advance.
+	// waveMS is how long the scheduler may hold a new shard back, so that the watermark can advance or a barrier complete.
 	waveMS = 5_000
 	// probationMS is how long a shard must run for a single failure to be no longer shown.
 	probationMS = 3_000
@@ -299,8 +299,11 @@ func (e *Evaluator) inHandover(row fsm.Dispatcher) bool {
 	if row.Phase == fsm.Running || (row.Phase != fsm.Absent && !e.heard(row.Incarnation)) {
 		return false
 	}
-	if awaitsWave := e.group.Watermark.TS > 0 && e.View.IsNewcomer(&e.group, row); awaitsWave {
+	if e.isHeldBack(row) {
 		return e.meta.TimeMS-row.PhaseMS < waveMS+handoverMS
+	}
+	if _, awaitsNamesake := e.View.HeldBy(row); awaitsNamesake {
+		return e.meta.TimeMS-row.PhaseMS < handoverMS
 	}
 	last := lastRun(e.View, row)
 	switch sinceMS := e.meta.TimeMS - last.EndedMS; {
@@ -313,6 +316,15 @@ func (e *Evaluator) inHandover(row fsm.Dispatcher) bool {
 	default:
 		return last.Failed() && sinceMS < restartMS && e.View.QuickFailures(row) < 2
 	}
+}
+
+// isHeldBack reports whether the scheduler may be delaying a new shard, for the watermark or for a barrier.
+func (e *Evaluator) isHeldBack(row fsm.Dispatcher) bool {
+	if e.group.Watermark.TS > 0 && e.View.IsNewcomer(&e.group, row) {
+		return true
+	}
+	b, isOpen := e.View.OpenGroupBarrier(e.group.ID)
+	return isOpen && b.GathersAllShards() && e.View.IsExempt(row)
 }
 
 // Obstacle returns what matters more than a shard's last error: that it is isolated, or that its worker is silent.
