@@ -95,27 +95,36 @@ func (p *planner) awaitsWatermark(row fsm.Dispatcher) bool {
 }
 
 // isWaveUnderWay reports whether the shard before the oldest newcomer has just started, and the watermark has not advanced since. A single
-// new shard therefore starts at once. So does any during a barrier, whose shards wait for it. Checkpoints do not count, since one can
-// be open at all times.
+// new shard therefore starts at once. Barriers wait for the wave too, or frequent ones would leave no gap. Only one in the stream ends
+// that wait, after the time at which a requested one lets its shards continue.
 func (p *planner) isWaveUnderWay() bool {
-	if b, open := p.in.View.OpenGroupBarrier(p.group.ID); open && b.StopsShards() {
+	if b, open := p.in.View.OpenGroupBarrier(p.group.ID); open && !b.Requested() && p.nowMS-b.OpenedMS >= fsm.RoundMS {
 		return false
 	}
 	for row := range p.in.View.AbsentDispatchers(p.group.ID) {
 		if p.in.View.IsNewcomer(&p.group, row) && !p.parked(row) {
-			previous := p.shardBefore(row.ID)
-			return previous.PlacedAt > p.group.WatermarkAt && p.nowMS-min(previous.PhaseMS, row.PhaseMS) < watermarkWaitMS
+			placedAt, changedMS := p.placementBefore(row.ID)
+			return placedAt > p.group.WatermarkAt && p.nowMS-min(changedMS, row.PhaseMS) < watermarkWaitMS
 		}
 	}
 	return false
 }
 
-// shardBefore returns the group's newest shard below an id, or the zero value if a bounded search finds none.
-func (p *planner) shardBefore(id fsm.DispatcherID) fsm.Dispatcher {
+// placementBefore returns the log index at which the group's newest shard below an id was placed, and the time of its last change.
+// That includes a dropped shard, which has held the watermark too. Both are zero if a bounded search finds none.
+func (p *planner) placementBefore(id fsm.DispatcherID) (placedAt, changedMS uint64) {
 	for back := range min(id, fsm.DispatcherID(p.in.Limits.Scan)) {
 		if row, exists := p.in.View.Dispatcher(id - back - 1); exists && p.feedOf(row).ID == p.group.ID {
-			return row
+			return row.PlacedAt, row.PhaseMS
+		}
+		for record := range p.in.View.History(id - back - 1) {
+			if record.Group == p.group.ID {
+				placedAt, changedMS = record.PlacedAt, record.EndedMS
+			}
+		}
+		if placedAt != 0 {
+			break
 		}
 	}
-	return fsm.Dispatcher{}
+	return placedAt, changedMS
 }
