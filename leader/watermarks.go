@@ -125,6 +125,18 @@ func (r *leaderTerm) checkpointCommands(view *fsm.View, only []fsm.ChangefeedID,
 	return commands
 }
 
+// hearsNumbers reports whether a group's worker sends its running set, which it does once a shard has reported a number.
+func (r *leaderTerm) hearsNumbers(view *fsm.View, group fsm.ChangefeedID) bool {
+	for inc := range view.RunningIncarnations(group) {
+		if c := r.peer(inc); c != nil {
+			if _, heard := c.runningSet(group); heard {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // bound returns the command that advances a changefeed's watermark as far as possible, and the holder that limits it. The
 // command is nil if the watermark cannot advance.
 func (r *leaderTerm) bound(view *fsm.View, feed fsm.Changefeed) (*fsm.AdvanceCheckpoint, Holder) {

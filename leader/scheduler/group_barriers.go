@@ -85,11 +85,12 @@ func (p *planner) idleWorkerWithAction(b *fsm.Barrier) (best *member) {
 // awaitsWatermark reports whether a new named shard waits for the next advance of the watermark; see fsm/watermark.go. The group's
 // oldest newcomer decides for all, so that they are placed together.
 func (p *planner) awaitsWatermark(row fsm.Dispatcher) bool {
-	if p.group.Watermark.TS == 0 || !p.in.View.IsNewcomer(&p.group, row) {
+	if !p.in.View.IsNewcomer(&p.group, row) {
 		return false
 	}
 	if p.holdsNewcomers == nil {
-		p.holdsNewcomers = new(p.isWaveUnderWay())
+		usesWatermark := p.group.Watermark.TS > 0 || (p.in.ReportsNumbers != nil && p.in.ReportsNumbers(p.group.ID))
+		p.holdsNewcomers = new(usesWatermark && p.isWaveUnderWay())
 	}
 	return *p.holdsNewcomers
 }

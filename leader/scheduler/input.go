@@ -44,6 +44,8 @@ type Input struct {
 	// InLongWrite, if set, reports whether interrupting a dispatcher would discard much work. It is then not moved for an
 	// optimization, so that a large transaction is not restarted again and again.
 	InLongWrite func(fsm.Dispatcher) bool
+	// ReportsNumbers, if set, says whether a group's shards report numbers, although its watermark may not have risen yet.
+	ReportsNumbers func(fsm.ChangefeedID) bool
 	// Averages provides the long-term rates that decide splits and merges. Nil selects Loads.
 	Averages Rates
 	// ShardAverages provides the long-term rates by which groups are resized automatically. Nil disables that. A rate that is not known
