@@ -20,6 +20,8 @@ const (
 	maxSleep = time.Minute
 	// rereadAfter is the pause after another transaction has moved the schedule.
 	rereadAfter = 100 * time.Millisecond
+	// turnLength is for how long a turn may begin further periods. With one for each turn, quick jobs would fall behind beside a slow one.
+	turnLength = 500 * time.Millisecond
 	// lastYear is the last that databases and Python can represent.
 	lastYear = 9999
 	// jobStored and jobListed precede a schedule's name in the database and in the cluster's list.
@@ -194,23 +196,31 @@ func (j *job[T]) step(ctx context.Context) (busy bool, err error) {
 	return j.runInTurn(ctx)
 }
 
-// runInTurn handles at most one period, so that a long catch-up queues behind the jobs of other shards again and again.
+// runInTurn handles periods for at most turnLength, so that a long catch-up queues behind the jobs of other shards again and again.
 func (j *job[T]) runInTurn(ctx context.Context) (busy bool, err error) {
-	if !j.takeTurn(ctx) {
+	shard := (*worker.Shard)(j.shard)
+	if asked, barrier := j.asked(); asked || !j.turn.take(ctx, shard, halfOf(j.pool.db, j.database.dialect()), barrier) {
 		return true, nil // the loop arrives or ends, and then steps again
 	}
 	defer j.turn.release()
-	if !j.isDue() {
-		if err := j.readClock(ctx); err != nil {
-			return false, err
+	for until := shard.Worker().Node.Elapsed() + turnLength; ; {
+		if !j.isDue() {
+			if err := j.readClock(ctx); err != nil {
+				return false, err
+			}
+			j.noteNext()
 		}
-		j.noteNext()
+		if !j.isDue() {
+			j.planSleep()
+			return false, nil
+		}
+		committed, err := j.runNext(context.WithValue(ctx, jobKey{}, true))
+		asked, _ := j.asked()
+		interrupted := asked || ctx.Err() != nil || shard.Reopened() != nil
+		if !committed || interrupted || shard.Worker().Node.Elapsed() >= until {
+			return committed, err
+		}
 	}
-	if !j.isDue() {
-		j.planSleep()
-		return false, nil
-	}
-	return j.runNext(context.WithValue(ctx, jobKey{}, true))
 }
 
 func (j *job[T]) runNext(ctx context.Context) (committed bool, err error) {
@@ -239,14 +249,12 @@ func (j *job[T]) lookUpNext(start int64) (err error) {
 	return err
 }
 
-func (j *job[T]) takeTurn(ctx context.Context) bool {
-	shard := (*worker.Shard)(j.shard)
-	var asked bool
-	var barrier <-chan struct{}
-	if !newSettings(shard, j.options).noArrival {
-		asked, barrier = shard.Asked()
+// asked is [worker.Shard.Asked], unless the handler arrives by itself.
+func (j *job[T]) asked() (asked bool, barrier <-chan struct{}) {
+	if shard := (*worker.Shard)(j.shard); !newSettings(shard, j.options).noArrival {
+		return shard.Asked()
 	}
-	return !asked && j.turn.take(ctx, shard, halfOf(j.pool.db, j.database.dialect()), barrier)
+	return false, nil
 }
 
 func (j *job[T]) isDue() bool { return j.now >= j.next.End.UnixMilli() }

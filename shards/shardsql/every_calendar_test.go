@@ -63,10 +63,17 @@ func TestMidnightLeavesHalfOfThePoolAndHoldsUpNobody(t *testing.T) {
 		db, midnight := r.pool(4), longAgo.Add(24*time.Hour)
 		var running, starts, polls atomic.Int64
 		var blocking sync.RWMutex
+		starting, started := context.WithCancel(t.Context())
+		defer started()
 		r.SetTime(longAgo)
 		config := shards.Config{Group: "g", Count: tenants, ProgressDeadline: 3 * time.Second, Logger: hclog.NewNullLogger()}
 		r.Start(config, func(ctx context.Context, s *shards.Shard) error {
 			starts.Add(1)
+			go func() { // on a busy machine, a hundred claims can take longer than the deadline
+				for ; starting.Err() == nil; time.Sleep(200 * time.Millisecond) {
+					s.Progress()
+				}
+			}()
 			schedule := shardsql.Schedule{Name: "c", Calendar: shardsql.Daily(time.UTC), Since: longAgo}
 			return shardsql.Every(ctx, db, s, schedule, func(ctx context.Context, tx *sql.Tx, _ shardsql.Period) error {
 				defer running.Add(-1)
@@ -87,6 +94,7 @@ func TestMidnightLeavesHalfOfThePoolAndHoldsUpNobody(t *testing.T) {
 		}
 		awaitAll()
 		r.awaitHealth("^ok")
+		started()
 		before := starts.Load()
 		blocking.Lock()
 		r.SetTime(midnight)
@@ -128,7 +136,7 @@ func TestAWaitForATurnEndsForABarrierAndACatchUpTakesTurns(t *testing.T) {
 		_, err = r.Client().WaitBarrier(ctx, "g", "b")
 		require.NoError(t, err)
 		for _, want := range []string{"g", "a", "g", "a", "g"} {
-			time.Sleep(300 * time.Millisecond) // for the other shard to queue
+			time.Sleep(600 * time.Millisecond) // the turn is over, and the other shard has queued
 			proceed <- struct{}{}
 			require.Equal(t, want, <-order)
 		}

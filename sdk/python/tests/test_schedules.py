@@ -165,9 +165,19 @@ def test_midnight_leaves_half_of_the_pool_and_holds_up_nobody(weir_cluster, post
         for number in range(tenants):
             weir_cluster.await_schedule(postgres.group, str(number), "c")
 
+    def excuse_the_start():  # on a busy machine, a hundred claims can take longer than the deadline
+        while not has_started.wait(0.2):
+            for shard in starts:
+                shard.progress()
+
+    has_started = threading.Event()
+    threading.Thread(target=excuse_the_start, daemon=True).start()
     weir_cluster.set_time(LONG_AGO)
     worker = weir_cluster.start(handle, postgres.group, count=tenants, progress_deadline=3)
-    await_all()
+    try:
+        await_all()
+    finally:
+        has_started.set()
     eventually(lambda: len(worker.shards) == tenants)
     before = len(starts)
     weir_cluster.set_time(LONG_AGO + DAY)
@@ -183,7 +193,8 @@ def test_midnight_leaves_half_of_the_pool_and_holds_up_nobody(weir_cluster, post
 
 
 @pytest.mark.parametrize("kind", ASYNC_KINDS)
-def test_the_jobs_of_tasks_take_turns_also_in_a_catch_up(postgres, kind):
+def test_the_jobs_of_tasks_take_turns_also_in_a_catch_up(postgres, kind, monkeypatch):
+    monkeypatch.setattr(fenced, "TURN_LENGTH", 0.05)
     shards, order = [FakeShard(name, postgres.group, time=LONG_AGO + 4 * HOUR) for name in "ab"], []
 
     async def schedule(db, shard):

@@ -25,6 +25,8 @@ MAX_SLEEP = 60.0
 REREAD_AFTER = 0.1
 # The number of those pauses in which the handler can start its other schedules.
 MAX_DOUBTS = 10
+# For how long a turn may begin further periods. With one for each turn, quick jobs would fall behind beside a slow one.
+TURN_LENGTH = 0.5
 CLOCKS = {"postgresql": sql.CLOCK_POSTGRES, "mysql": sql.CLOCK_MYSQL, "sqlite": sql.CLOCK_SQLITE}
 
 # Is set during a job, whose duration its schedule watches.
