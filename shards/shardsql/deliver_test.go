@@ -253,6 +253,39 @@ func TestTenantsThatAreSlowInsideTransactionsLeaveHalfOfThePool(t *testing.T) {
 	})
 }
 
+func TestAJobThatOverrunsItsPeriodLeavesTheShareOfJobsToOthers(t *testing.T) {
+	each(t, []target{postgres15}, func(t *testing.T, r *rig) {
+		started := make(chan *shards.Shard, 2)
+		r.Start(shards.Config{Group: "g", Count: 2, Lease: 20 * time.Second}, func(ctx context.Context, s *shards.Shard) error {
+			started <- s
+			<-ctx.Done()
+			return nil
+		})
+		owned := []*shards.Shard{<-started, <-started}
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		db, runs := r.pool(2), make(chan struct{}, 2)
+		schedule := shardsql.Schedule{Name: "job", Interval: time.Second, Since: time.Now().Add(-time.Minute)}
+		slow := async(func() error {
+			return shardsql.Every(ctx, db, owned[0], schedule, func(context.Context, *sql.Tx, shardsql.Period) error {
+				if runs <- struct{}{}; len(runs) == 1 {
+					time.Sleep(1100 * time.Millisecond)
+				} else {
+					<-ctx.Done()
+				}
+				return nil
+			})
+		})
+		require.Eventually(t, func() bool { return len(runs) == 2 }, time.Minute, 10*time.Millisecond)
+		limited, cancel := context.WithTimeout(ctx, 20*time.Second)
+		defer cancel()
+		err := shardsql.Every(limited, db, owned[1], schedule, func(context.Context, *sql.Tx, shardsql.Period) error { return errWebhook })
+		require.ErrorIs(t, err, errWebhook, "the other shard's job has not run")
+		stop()
+		require.NoError(t, <-slow)
+	})
+}
+
 func TestTwoThousandIdleTenantsRunFewTransactions(t *testing.T) {
 	var names []string
 	for i := range 2000 {

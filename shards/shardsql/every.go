@@ -131,7 +131,6 @@ func (p *Pool[T]) Every(ctx context.Context, s *shards.Shard, schedule Schedule,
 			errScheduleMisused, schedule.Name)
 	}
 	j := &job[T]{Schedule: schedule, fn: fn, database: databaseOf(p.db), watch: &lateWatch{shard: shard, name: schedule.Name}}
-	j.turn.share = &j.database.jobs
 	defer j.watch.end()
 	j.storedCursor = storedCursor[T]{pool: p, shard: s, options: options, name: jobStored + schedule.Name, listed: jobListed + schedule.Name}
 	shard.Claims().Store(scheduleKey(schedule.Name), true)
@@ -199,6 +198,10 @@ func (j *job[T]) step(ctx context.Context) (busy bool, err error) {
 // runInTurn handles periods for at most turnLength, so that a long catch-up queues behind the jobs of other shards again and again.
 func (j *job[T]) runInTurn(ctx context.Context) (busy bool, err error) {
 	shard := (*worker.Shard)(j.shard)
+	j.turn.share = &j.database.jobs
+	if j.database.slow.has(workOf(shard, j.label(nil))) {
+		j.turn.share = &j.database.slow.share
+	}
 	if asked, barrier := j.asked(); asked || !j.turn.take(ctx, shard, halfOf(j.pool.db, j.database.dialect()), barrier) {
 		return true, nil // the loop arrives or ends, and then steps again
 	}
@@ -257,6 +260,10 @@ func (j *job[T]) asked() (asked bool, barrier <-chan struct{}) {
 	return false, nil
 }
 
+func (j *job[T]) label(periods *int) label {
+	return label{kind: "every", name: j.Name, items: periods, period: j.length}
+}
+
 func (j *job[T]) isDue() bool { return j.now >= j.next.End.UnixMilli() }
 
 // noteNext tells the watch, and a test that waits, which period the schedule has reached.
@@ -295,7 +302,7 @@ func (j *job[T]) readClock(ctx context.Context) error {
 
 func (j *job[T]) advance(ctx context.Context, to int64, periods int, fn func(context.Context, T) error) (busy bool, err error) {
 	at := sqlfence.Position{ID: to}
-	committed, err := j.transact(ctx, label{kind: "every", name: j.Name, items: &periods}, func(ctx context.Context, tx T, own sqlfence.Tx) error {
+	committed, err := j.transact(ctx, j.label(&periods), func(ctx context.Context, tx T, own sqlfence.Tx) error {
 		if err := fn(ctx, tx); err != nil {
 			return err
 		}

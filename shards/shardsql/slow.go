@@ -13,7 +13,8 @@ import (
 )
 
 // A few shards whose transactions take seconds, or hang until a timeout, would keep all connections busy, and every other shard would wait
-// behind them. Work whose last transaction was slow therefore queues for half of the pool first, as jobs do for another half.
+// behind them. Work whose last transaction was slow therefore queues for half of the pool first, as jobs do for another half. A job counts
+// as slow only if it also takes half of its period. It would then be in its share most of the time, and the other jobs would fall behind.
 //
 // Nothing tells beforehand that a transaction will be the first slow one, so enough of those at once can still fill the pool.
 // weir/_sql/slow.py has the same rules.
@@ -37,13 +38,17 @@ type slowWork struct {
 // workID tells the loops of a shard apart, so that a quick one neither hides a slow one nor waits because of it.
 type workID struct{ group, shard, kind, name string }
 
+func workOf(shard *worker.Shard, l label) workID {
+	return workID{shard.Work().Group, shard.Work().Shard, l.kind, l.name}
+}
+
 func (w *slowWork) has(id workID) bool {
 	owed := w.owed.Load()
 	return owed != nil && owed.Contains(id)
 }
 
-func (w *slowWork) note(id workID, took time.Duration) {
-	if took >= slowAfter {
+func (w *slowWork) note(id workID, isSlow bool) {
+	if isSlow {
 		if w.owed.Load() == nil {
 			owed, _ := lru.New[workID, int](slowRemembered) // fails only for a size below 1
 			w.owed.CompareAndSwap(nil, owed)
@@ -60,11 +65,11 @@ func (w *slowWork) note(id workID, took time.Duration) {
 
 // takingTurns calls transact, after a wait for its turn if the work has been slow. Jobs have taken theirs, and a request has a client who waits.
 func (p *Pool[T]) takingTurns(ctx context.Context, c *call, l label, options []Option, transact func() error) error {
-	if l.kind == "every" || worker.ActionOf(ctx) != nil || inRequest(ctx) {
+	if beginsSchedule := l.kind == "every" && l.period == 0; beginsSchedule || worker.ActionOf(ctx) != nil || inRequest(ctx) {
 		return transact()
 	}
-	slow, id := &c.link.slow, workID{c.shard.Work().Group, c.shard.Work().Shard, l.kind, l.name}
-	if slow.has(id) && p.db.Stats().MaxOpenConnections > 0 {
+	slow, id := &c.link.slow, workOf(c.shard, l)
+	if l.kind != "every" && slow.has(id) && p.db.Stats().MaxOpenConnections > 0 {
 		t := &turn{share: &slow.share}
 		if err := p.awaitTurn(ctx, c, t, l.kind != "do", options); err != nil {
 			return err
@@ -72,9 +77,10 @@ func (p *Pool[T]) takingTurns(ctx context.Context, c *call, l label, options []O
 		defer t.release()
 	}
 	err := transact()
-	// A paused process has lost its lease, and says nothing about the work.
-	if took := time.Duration(c.held.Load()); took > 0 && (took < slowAfter || c.shard.Check() == nil) {
-		slow.note(id, took)
+	took := time.Duration(c.held.Load())
+	isSlow := took >= max(slowAfter, l.period/2)
+	if wasPaused := isSlow && c.shard.Check() != nil; took > 0 && !wasPaused { // a lapsed lease says nothing about the work
+		slow.note(id, isSlow)
 	}
 	return err
 }

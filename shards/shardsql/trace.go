@@ -3,6 +3,7 @@ package shardsql
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/weir-project/weir/shards/internal/worker"
 )
@@ -14,6 +15,8 @@ type label struct {
 	kind, name string
 	// items is nil unless the transaction counts its work. It is read only after a commit, because an abandoned function may still write it.
 	items *int
+	// period is the usual length of a job's period.
+	period time.Duration
 }
 
 func (l label) trace(ctx context.Context, shard *worker.Shard, transact func(context.Context) error) error {

@@ -6,6 +6,7 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
+from datetime import datetime, timedelta, timezone
 from functools import partial
 
 import pytest
@@ -171,6 +172,31 @@ def test_tenants_that_are_slow_inside_transactions_leave_half_of_the_pool(postgr
             for shard in shards:
                 shard.stopping.set()
         assert [poll.result() for poll in polls] == [None, None]
+
+
+def test_a_job_that_overruns_its_period_leaves_the_share_of_jobs_to_others(postgres, monkeypatch):
+    monkeypatch.setattr("weir._sql.slow.SLOW_AFTER", 0.1)
+    monkeypatch.setattr("weir._sql.fenced.TURN_LENGTH", 0.05)
+    db, runs = weir.sql.Database(postgres.connect, 2), []
+    shards = [postgres.shard(1, name, 0) for name in ("slow", "good")]
+
+    def job(shard, *_):
+        runs.append(shard.name)
+        shard.stopping.wait(0.15 if len(runs) == 1 else None)
+
+    def every(shard):
+        since = datetime.now(timezone.utc) - timedelta(minutes=1)
+        db.every(shard, "job", partial(job, shard), interval=timedelta(seconds=0.2), since=since)
+
+    with closing(db), ThreadPoolExecutor() as threads:
+        try:
+            threads.submit(every, shards[0])
+            eventually(lambda: runs == ["slow", "slow"])
+            threads.submit(every, shards[1])
+            eventually(lambda: "good" in runs)
+        finally:
+            for shard in shards:
+                shard.stopping.set()
 
 
 def waits_for_a_turn(shard):

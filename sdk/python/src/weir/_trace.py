@@ -28,17 +28,17 @@ Tracer = Callable[["Shard", Transaction], AbstractContextManager[object]]
 
 # A poll reaches its transaction through `run`, which a subclass may override, so no argument can carry this.
 _next: ContextVar[Transaction | None] = ContextVar("weir_next_transaction", default=None)
-# The kind and the name of the block that `labeled` has opened.
-current_work = ContextVar("weir_current_work", default=("do", ""))
+# The kind, the name and a job's usual period, of the block that `labeled` has opened.
+current_work = ContextVar("weir_current_work", default=("do", "", 0.0))
 
 
 @contextmanager
-def labeled(kind: str, name: str = "") -> Iterator[Transaction]:
+def labeled(kind: str, name: str = "", period: float = 0.0) -> Iterator[Transaction]:
     """Describes the next transaction of the block."""
     transaction = Transaction(kind, name)
     _next.set(transaction)
     outer = current_work.get()
-    current_work.set((kind, name))
+    current_work.set((kind, name, period))
     try:
         yield transaction
     finally:

@@ -126,7 +126,7 @@ class Job:
         self._now = 0  # the latest reading of the database's clock, or 0
         self._read_at = 0.0
         self._next: Period | None = None  # the latest that was looked up
-        self._length = 0.0  # its usual length
+        self.length = 0.0  # its usual length
         self._next_end = 0  # or 0 if the position is unknown
         self._lateness = Lateness()
 
@@ -160,7 +160,7 @@ class Job:
         if not self._now or not self._next_end:
             return
         lag = (self._now - self._next_end) / 1000 + now() - self._read_at
-        self._lateness.expect(now(), self._next_end, lag, self._length)
+        self._lateness.expect(now(), self._next_end, lag, self.length)
         self._report()
         if self.test_clock:
             self.test_clock.next_ends[self._shard.group, self._shard.name, self._name] = _time_of(self._next_end)
@@ -217,7 +217,7 @@ class Job:
     def _period_from(self, position: int) -> Period:
         if not self._next or _position_of(self._next.start) != position:
             self._next = self._periods.starting_at(position)
-            self._length = self._periods.usual_length(self._next)
+            self.length = self._periods.usual_length(self._next)
         return self._next
 
     def _refuse_rename(self, link: Link) -> None:

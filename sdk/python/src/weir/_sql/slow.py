@@ -33,23 +33,30 @@ _owed: dict[Hashable, int] = {}
 _shares: WeakKeyDictionary[Share, Share] = WeakKeyDictionary()
 
 
+def slow_share(jobs: Share) -> Share:
+    with _lock:
+        return _shares.setdefault(jobs, Share())
+
+
 class Work:
     """The transactions of one loop of a shard, or all those outside its loops, at one database."""
 
-    def __init__(self, shard: Shard, database: Hashable) -> None:
-        kind, name = current_work.get()
+    def __init__(self, shard: Shard, database: Hashable, schedule: str = "") -> None:
+        kind, name, period = ("every", schedule, 0.0) if schedule else current_work.get()
+        self.is_job = kind == "every"
+        self._slow_after = math.inf if self.is_job and not period else max(SLOW_AFTER, period / 2)  # it may be unknown
         self._shard = shard
         self._key = (database, shard.group, shard.name, kind, name)
         self._in_loop = kind in IN_LOOPS
-        # Jobs have taken their turn, and a request has a client who waits.
         is_action = at_barrier.get() or in_checkpoint.get()
-        self._counts = kind not in ("every", "once") and not is_action and (self._in_loop or in_call.get())
+        is_request = not (self._in_loop or self.is_job or in_call.get())  # its client waits
+        self._counts = not is_action and not is_request
 
     def is_slow(self) -> bool:
         return bool(self._counts and _owed and self._key in _owed)
 
     def note(self, took: float) -> None:
-        is_slow = took >= SLOW_AFTER
+        is_slow = took >= self._slow_after
         if not (self._counts if is_slow else self.is_slow()):
             return
         if ownership_of(self._shard).loss():  # a paused process has lost its lease, and says nothing about the work
@@ -66,10 +73,8 @@ class Work:
         """The wait counts as sleep, and a loop arrives at barriers meanwhile. A stop ends it, for a last commit."""
         with ExitStack() as held:
             if pool_size < math.inf:
-                with _lock:
-                    share = _shares.setdefault(jobs, Share())
                 with self._waiting(waits) as (woken, arrive):
-                    self._take(held, Turn(share, self._shard, woken), half_of(pool_size, ""), arrive)
+                    self._take(held, Turn(slow_share(jobs), self._shard, woken), half_of(pool_size, ""), arrive)
             yield
 
     def _take(self, held: ExitStack, turn: Turn, size: int, arrive: Callable[[], bool] | None) -> None:
