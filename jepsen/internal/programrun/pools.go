@@ -17,8 +17,12 @@ import (
 // The program itself says when the limit is reached. A troubled transaction has a file holds-WORKER-SOURCE-KEY-first, or -again if it
 // follows a slow one, whose time of modification is when it ends. A handler writes its worker's name into owner-KEY when it starts.
 
-// afterFullPool is the time in which the queue for a pool has to drain.
-const afterFullPool = 3 * time.Second
+const (
+	// afterFullPool is the time in which the queue for a pool has to drain.
+	afterFullPool = 3 * time.Second
+	// A schedule then has catchUpWithin for the periods that it has missed, since each takes a transaction and a turn.
+	catchUpWithin = 10 * time.Second
+)
 
 // markStarved finds the tenants whose events or jobs wait within that limit. Health still has to report them.
 func (r *run) markStarved(now time.Duration) {
@@ -65,5 +69,6 @@ func (r *run) holdersAt(worker string) (first, again, firstJobs int) {
 }
 
 func (t *tenant) isStarved(w checker.Wait, now time.Duration) bool {
-	return now < t.starvedUntil || (w.Kind == checker.WaitOfPeriod && now < t.jobsStarvedUntil)
+	wasMissed := w.Kind == checker.WaitOfPeriod && w.Due < t.jobsStarvedUntil
+	return now < t.starvedUntil || (wasMissed && now < t.jobsStarvedUntil+catchUpWithin)
 }
