@@ -68,7 +68,7 @@ func (p *Pool[T]) Deliver[E any](
 }
 
 // PartlySent returns the error of a send that has failed after the receiver had accepted the first n events. [Deliver] marks those. After
-// any other error, it marks none.
+// any other error, it marks none. That includes one that joins several, as of two receivers, since the others say nothing of those events.
 func PartlySent(n int, err error) error { return &partlySentError{n, err} }
 
 type partlySentError struct {
@@ -139,7 +139,14 @@ func (b *batch[E]) accepted() []E {
 	if b.err == nil {
 		return b.events
 	}
-	if part, ok := errors.AsType[*partlySentError](b.err); ok && part.accepted > 0 && part.accepted <= len(b.events) {
+	for err := b.err; err != nil; err = errors.Unwrap(err) {
+		part, ok := err.(*partlySentError) //nolint:errorlint // errors.AsType would also search joined errors
+		if !ok {
+			continue
+		}
+		if part.accepted < 0 || part.accepted > len(b.events) {
+			return nil
+		}
 		return b.events[:part.accepted]
 	}
 	return nil
@@ -187,7 +194,7 @@ func (d *delivery[T, E]) run(b *batch[E]) {
 			if err := (*shards.Shard)(d.shard).CheckConfirmed(); err != nil { // the process may have been paused since the take
 				return err
 			}
-			return d.send(ctx, slices.Clone(b.events)) // it may reorder or filter its copy
+			return d.send(ctx, slices.Clone(b.events)) // it may change its copy
 		})
 	})
 }

@@ -172,6 +172,23 @@ func TestAFailingSendBacksOffAndMarksOnlyWhatWasAccepted(t *testing.T) {
 	}, "a")
 }
 
+func TestOneReceiversPartDoesNotCountForAnother(t *testing.T) {
+	withTenants(t, func(t *testing.T, g *tenants) {
+		g.start(func(_ context.Context, tenant string, ids []int) error {
+			part := shardsql.PartlySent(len(ids)-1, errWebhook)
+			if tenant == "joined" {
+				return errors.Join(part, errWebhook)
+			}
+			return fmt.Errorf("post: %w", part)
+		})
+		for _, tenant := range []string{"joined", "wrapped"} {
+			g.Owner("g", tenant)
+			g.publish(tenant, 1, 2, 3)
+		}
+		require.Equal(t, []int{3, 1}, []int{g.waiting("joined"), g.waiting("wrapped")})
+	}, "joined", "wrapped")
+}
+
 func TestAStopLetsAQuickSendFinishAndEndsASlowOne(t *testing.T) {
 	withTenants(t, func(t *testing.T, g *tenants) {
 		w := g.start(func(ctx context.Context, tenant string, _ []int) error {
