@@ -130,7 +130,7 @@ func (p *Pool[T]) Every(ctx context.Context, s *shards.Shard, schedule Schedule,
 		return fmt.Errorf("%w: a merge could join keys that have reached different periods of %q; use named shards, or a worker that is not Resizable",
 			errScheduleMisused, schedule.Name)
 	}
-	j := &job[T]{Schedule: schedule, fn: fn, database: databaseOf(p.db), watch: &lateWatch{shard: shard, name: schedule.Name}}
+	j := &job[T]{Schedule: schedule, fn: fn, database: databaseOf(p.db), watch: newLateWatch(shard, schedule.Name)}
 	defer j.watch.end()
 	j.storedCursor = storedCursor[T]{pool: p, shard: s, options: options, name: jobStored + schedule.Name, listed: jobListed + schedule.Name}
 	shard.Claims().Store(scheduleKey(schedule.Name), true)

@@ -170,6 +170,26 @@ func TestAJobThatTakesLongerThanItsIntervalIsALag(t *testing.T) {
 	})
 }
 
+func TestAJobThatKeepsFailingSlowlyBesideAPollIsALag(t *testing.T) {
+	withTenants(t, func(t *testing.T, g *tenants) {
+		g.SetTime(longAgo.Add(time.Hour))
+		g.Start(g.config, func(ctx context.Context, s *shards.Shard) error {
+			schedule := shardsql.Schedule{Name: "invoices", Interval: time.Second, Since: longAgo}
+			for ctx.Err() == nil {
+				_ = shardsql.Every(ctx, g.db, s, schedule, func(context.Context, *sql.Tx, shardsql.Period) error {
+					time.Sleep(2 * time.Second)
+					return errWebhook
+				})
+				_ = shardsql.Do(ctx, g.db, s, func(context.Context, *sql.Tx) error { return nil }) // it stands for the poll
+			}
+			return nil
+		})
+		g.Owner("g", "a")
+		time.Sleep(time.Minute)
+		require.Contains(t, g.health(), "is not catching up")
+	}, "a")
+}
+
 func TestHealthCallsALoopByItsName(t *testing.T) {
 	each(t, []target{sqliteFile}, func(t *testing.T, r *rig) {
 		for group, want := range map[string]string{"given": `loop "billing" has panicked`, "taken": `loop "invoices" has panicked`} {

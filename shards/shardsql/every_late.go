@@ -36,6 +36,7 @@ type lateness struct {
 	gainedAt, toBeat time.Duration
 	running          bool
 	jobBegan         time.Duration
+	spent            time.Duration // in the failed attempts at the job
 	late             bool
 	lateSince        time.Duration
 }
@@ -44,6 +45,9 @@ type lateness struct {
 func (l *lateness) expect(now time.Duration, end int64, lag, length time.Duration) {
 	wasOnTime, advanced := l.end == 0 || l.due > now, end != l.end
 	l.end, l.due, l.patience = end, now-lag, max(length, minPatience)
+	if advanced {
+		l.spent = 0
+	}
 	goal := l.toBeat
 	if l.late {
 		goal -= min(l.patience, longestJob)
@@ -57,11 +61,18 @@ func (l *lateness) expect(now time.Duration, end int64, lag, length time.Duratio
 	}
 }
 
+func (l *lateness) setRunning(now time.Duration, running bool) {
+	if l.running {
+		l.spent += now - l.jobBegan
+	}
+	l.running, l.jobBegan = running, now
+}
+
 // review decides whether the schedule is late, and returns when to call it again.
 func (l *lateness) review(now time.Duration) (wait time.Duration) {
 	lateAt := l.gainedAt + l.patience
 	if l.running {
-		lateAt = min(lateAt, l.jobBegan+longestJob)
+		lateAt = min(lateAt, l.jobBegan+longestJob-l.spent)
 	}
 	if !l.late && now >= lateAt {
 		l.late, l.lateSince = true, now
@@ -83,12 +94,31 @@ type lateWatch struct {
 	ended bool
 }
 
+// unfinishedJob is the shard's key for the lateness of a schedule, from an attempt at a job until the schedule advances.
+type unfinishedJob string
+
+// newLateWatch continues the record of a call that a failed job has ended. A job that fails slowly each time would otherwise never be late.
+func newLateWatch(shard *worker.Shard, name string) *lateWatch {
+	stored, _ := shard.Claims().Load(unfinishedJob(name))
+	state, _ := stored.(lateness)
+	return &lateWatch{shard: shard, name: name, state: state}
+}
+
 func (w *lateWatch) expect(end int64, lag, length time.Duration) {
-	w.update(func(now time.Duration) { w.state.expect(now, end, lag, length) })
+	w.update(func(now time.Duration) {
+		if end != w.state.end {
+			w.shard.Claims().Delete(unfinishedJob(w.name))
+		}
+		w.state.expect(now, end, lag, length)
+	})
 }
 
 func (w *lateWatch) setRunning(running bool) {
-	w.update(func(now time.Duration) { w.state.running, w.state.jobBegan = running, now })
+	w.update(func(now time.Duration) {
+		if w.state.setRunning(now, running); !running {
+			w.shard.Claims().Store(unfinishedJob(w.name), w.state)
+		}
+	})
 }
 
 func (w *lateWatch) end() { w.update(func(time.Duration) { w.ended = true }) }
@@ -108,7 +138,7 @@ func (w *lateWatch) update(change func(now time.Duration)) {
 		w.shard.ClearLate(w)
 		return
 	}
-	lag, cause := now-w.state.due, "its job hangs, or takes longer than a period"
+	lag, cause := now-w.state.due, "its job hangs, fails, or takes longer than a period"
 	if !w.state.running {
 		cause = "it waits for a barrier, or for the jobs of other shards, which share half of the pool"
 	}

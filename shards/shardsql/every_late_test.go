@@ -26,9 +26,10 @@ func lateSpans(period, start, queued time.Duration, jobs ...time.Duration) (span
 	pass(queued)
 	for i, takes := range jobs {
 		pass(due - now)
-		l.running, l.jobBegan = true, now
+		l.setRunning(now, true)
 		pass(takes)
-		l.running, due = false, due+period
+		l.setRunning(now, false)
+		due += period
 		l.expect(now, int64(i)+2, now-due, period)
 		note()
 	}
@@ -53,4 +54,17 @@ func TestAScheduleIsLateOnlyIfItGainsNoGround(t *testing.T) {
 	require.Equal(t, []time.Duration{11 * s}, lateSpans(s, 0, 0, repeated(20, 3*s)...), "each job takes longer than a period")
 	require.Len(t, lateSpans(s, 0, 0, repeated(20, 3*s, s/2)...), 1, "quick jobs among slow ones do not end the report")
 	require.Equal(t, []time.Duration{wholeDay}, lateSpans(wholeDay, 0, 2*wholeDay), "a queue that does not drain")
+}
+
+func TestTheFailedAttemptsAtAJobAddUp(t *testing.T) {
+	var l lateness
+	l.expect(0, 1, 0, 30*wholeDay)
+	l.setRunning(0, true)
+	l.setRunning(40*time.Minute, false)
+	l.setRunning(41*time.Minute, true)
+	require.Equal(t, 20*time.Minute, l.review(41*time.Minute))
+	l.setRunning(42*time.Minute, false)
+	l.expect(42*time.Minute, 2, time.Minute, 30*wholeDay)
+	l.setRunning(42*time.Minute, true)
+	require.Equal(t, time.Hour, l.review(42*time.Minute))
 }

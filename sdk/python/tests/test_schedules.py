@@ -316,6 +316,23 @@ def test_a_job_that_takes_longer_than_its_interval_is_a_lag(weir_cluster, postgr
     assert "lag_ms" not in eventually(lambda: not (shard := status()).get("reason") and shard)
 
 
+@pytest.mark.parametrize("rule, interval", [("MIN_PATIENCE", SECOND / 10), ("LONGEST_JOB", DAY)])
+def test_a_job_that_keeps_failing_slowly_beside_a_poll_is_a_lag(postgres, monkeypatch, rule, interval):
+    monkeypatch.setattr(lateness, rule, 0.5)
+    shard, lags = FakeShard("acme", postgres.group, time=LONG_AGO + DAY), []
+
+    def job(*_):
+        time.sleep(0.1)
+        lags.append(ownership_of(shard).reported_lag_ms())
+        raise TimeoutError
+
+    for _ in range(6):
+        with pytest.raises(TimeoutError):
+            postgres.db.every(shard, "c", job, interval=interval, since=LONG_AGO)
+        postgres.db.run(shard, lambda tx: None)  # it stands for the poll
+    assert lags[-1] is not None
+
+
 def test_a_long_job_is_not_reported_as_a_long_transaction(postgres, monkeypatch):
     monkeypatch.setattr(fenced, "BLOCK_STALL", 0.0)
     shard, stalls = FakeShard("acme", postgres.group, time=LONG_AGO + DAY), []

@@ -14,6 +14,7 @@ class Lateness:
         self.late_at = math.inf
         self.job_began = math.inf
         self._end = 0  # names that period
+        self._spent = 0.0  # in the failed attempts at its job
         self._patience = MIN_PATIENCE
         self._gained_at = math.inf
         self._to_beat = 0.0  # the lag at that time, or while the schedule is late, the highest after a commit
@@ -23,7 +24,7 @@ class Lateness:
         was_on_time, advanced, is_late = self.due > now, end != self._end, now >= self.late_at
         self._end, self.due, self._patience = end, now - lag, max(length, MIN_PATIENCE)
         if advanced:
-            self.job_began = math.inf
+            self.job_began, self._spent = math.inf, 0.0
         goal = self._to_beat - (min(self._patience, LONGEST_JOB) if is_late else 0.0)
         gained = advanced and (lag <= self._patience or lag < goal)
         if was_on_time or lag <= 0 or gained:
@@ -33,9 +34,10 @@ class Lateness:
         self._review(now)
 
     def set_running(self, now: float, is_running: bool) -> None:
+        self._spent += max(now - self.job_began, 0.0)
         self.job_began = now if is_running else math.inf
         self._review(now)
 
     def _review(self, now: float) -> None:
         if now < self.late_at:
-            self.late_at = max(min(self._gained_at + self._patience, self.job_began + LONGEST_JOB), now)
+            self.late_at = max(min(self._gained_at + self._patience, self.job_began + LONGEST_JOB - self._spent), now)

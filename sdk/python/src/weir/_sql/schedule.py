@@ -128,7 +128,8 @@ class Job:
         self._next: Period | None = None  # the latest that was looked up
         self.length = 0.0  # its usual length
         self._next_end = 0  # or 0 if the position is unknown
-        self._lateness = Lateness()
+        # A job that fails ends the call, and the next one continues its record.
+        self._lateness: Lateness = ownership_of(shard).attachments.get((Lateness, name)) or Lateness()
 
     def is_due(self) -> bool:
         return self._now >= self._next_end
@@ -171,15 +172,18 @@ class Job:
         self._report()
         outer = in_job.get()
         in_job.set(True)
+        unfinished = ownership_of(self._shard).attachments
+        unfinished[Lateness, self._name] = self._lateness
         try:
             yield
+            unfinished.pop((Lateness, self._name), None)
         finally:
             in_job.set(outer)  # `reset` would raise if the garbage collector ends this call
             self._lateness.set_running(now(), False)
             self._report()
 
     def _report(self) -> None:
-        cause = "its job hangs, or takes longer than a period"
+        cause = "its job hangs, fails, or takes longer than a period"
         if self._lateness.job_began == math.inf:
             cause = "it waits for a barrier, or for the jobs of other shards, which share half of the pool"
         detail = f'the schedule "{self._name}" is late, and is not catching up: {cause}'
