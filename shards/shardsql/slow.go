@@ -70,8 +70,11 @@ func (p *Pool[T]) takingTurns(ctx context.Context, c *call, l label, options []O
 	}
 	slow, id := &c.link.slow, workOf(c.shard, l)
 	if l.kind != "every" && slow.has(id) && p.db.Stats().MaxOpenConnections > 0 {
-		t := &turn{share: &slow.share}
-		if err := p.awaitTurn(ctx, c, t, l.kind != "do", options); err != nil {
+		t, inLoop := &turn{share: &slow.share}, l.kind != "do"
+		if !inLoop { // it is awake while it has the turn, or a call that waits beside it would hide that it hangs
+			defer c.shard.BeginLoop()()
+		}
+		if err := p.awaitTurn(ctx, c, t, inLoop, options); err != nil {
 			return err
 		}
 		defer t.release()
@@ -85,14 +88,12 @@ func (p *Pool[T]) takingTurns(ctx context.Context, c *call, l label, options []O
 	return err
 }
 
-// awaitTurn counts as sleep, and is reported as a wait for a connection is. A loop arrives at barriers meanwhile.
+// awaitTurn counts as sleep, and is reported as a wait for a connection is. A loop arrives at barriers meanwhile. The shard's stop ends the
+// wait without a turn, because a last transaction has only the stop grace.
 func (p *Pool[T]) awaitTurn(ctx context.Context, c *call, t *turn, inLoop bool, options []Option) error {
-	if !inLoop {
-		defer c.shard.BeginLoop()()
-	}
 	waiting, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(c.shard.Lasting(), cancel)()
+	defer context.AfterFunc(c.shard.Stopping(), cancel)()
 	since := c.shard.Worker().Node.Elapsed()
 	defer c.shard.ClearStall(t)
 	defer reportUnlessStopped(stallAfter, func() {
@@ -113,5 +114,5 @@ func (p *Pool[T]) awaitTurn(ctx context.Context, c *call, t *turn, inLoop bool, 
 			return nil
 		}
 	}
-	return cmp.Or(c.shard.Check(), ctx.Err(), errNoTimeLeft)
+	return cmp.Or(c.shard.Check(), ctx.Err())
 }

@@ -65,6 +65,9 @@ func (s *Shard) Log() hclog.Logger { return s.placement.Log }
 // Owned ends when the ownership is lost, or the handler has returned.
 func (s *Shard) Owned() context.Context { return s.owned }
 
+// Stopping ends with the handler's context.
+func (s *Shard) Stopping() context.Context { return s.handler }
+
 // Warmed returns the result of the warm-up, or nil.
 func (s *Shard) Warmed() any { return s.warmed }
 

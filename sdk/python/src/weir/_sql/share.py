@@ -1,7 +1,8 @@
 """Limits the part of a pool that one kind of work may use. Go's shardsql/share.go explains why.
 
 A loop that waits for its turn holds nothing, so it counts as asleep, and can leave the queue for a barrier or a stop.
-It keeps its place for when it returns.
+It keeps its place for when it returns. Only the outermost transaction takes a turn, so the holder of a turn or of a
+connection never waits for one.
 """
 
 import bisect
@@ -10,6 +11,7 @@ import math
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from contextvars import ContextVar
 
 from weir._shard import Shard, ownership_of, participant_of
 from weir._sql.polling import sleep_in_loop
@@ -18,6 +20,27 @@ from weir._sql.polling import sleep_in_loop
 USUAL_POOL = 16
 # A wait also ends this often to check its shard, since a thread's timeout must be finite.
 LONGEST_SLEEP = 3600.0
+
+outermost_transaction: ContextVar["Nesting | None"] = ContextVar("weir_outermost_transaction", default=None)
+
+
+class Nesting:
+    """Surrounds a transaction of any kind and shard. A task that it starts is inside it only until it ends."""
+
+    is_open = False
+
+    def __enter__(self) -> None:
+        if not is_nested():
+            self.is_open = True
+            outermost_transaction.set(self)
+
+    def __exit__(self, *_: object) -> None:
+        self.is_open = False
+
+
+def is_nested() -> bool:
+    outermost = outermost_transaction.get()
+    return outermost is not None and outermost.is_open
 
 
 def half_of(pool_size: float, kind: str) -> int:
@@ -73,8 +96,7 @@ class Turn:
     def take(self, size: int, is_interrupted: Callable[[], bool]) -> Iterator[bool]:
         """Waits until fewer than `size` turns are held. Yields False after a stop, or once `is_interrupted` is true."""
         try:
-            # A loop inside a transaction could otherwise wait for the turn that its caller holds.
-            has_turn = participant_of(self._shard).gate.has_caller() or self._wait(size, is_interrupted)
+            has_turn = is_nested() or self._wait(size, is_interrupted)
             yield has_turn
         finally:
             self._share._leave(self)

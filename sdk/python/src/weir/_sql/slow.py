@@ -10,7 +10,7 @@ from weir._arrival import at_barrier, in_checkpoint
 from weir._calls import in_call
 from weir._lease import now
 from weir._shard import Shard, ownership_of, participant_of
-from weir._sql.polling import current_loop
+from weir._sql.polling import Loop, current_loop
 from weir._sql.share import Share, Turn, half_of
 from weir._sql.waits import Waits
 from weir._trace import current_work
@@ -75,6 +75,9 @@ class Work:
             if pool_size < math.inf:
                 with self._waiting(waits) as (woken, arrive):
                     self._take(held, Turn(slow_share(jobs), self._shard, woken), half_of(pool_size, ""), arrive)
+                awake = ownership_of(self._shard).awake_loops
+                awake.add(self)  # or a call that waits beside it would hide that it hangs
+                held.callback(awake.discard, self)
             yield
 
     def _take(self, held: ExitStack, turn: Turn, size: int, arrive: Callable[[], bool] | None) -> None:
@@ -88,12 +91,12 @@ class Work:
             arrive()
 
     @contextmanager
-    def _waiting(self, waits: Waits) -> Iterator[tuple[threading.Event, Callable[[], bool] | None]]:
+    def _waiting(self, waits: Waits) -> Iterator[Loop]:
         shard, ownership = self._shard, ownership_of(self._shard)
         with ExitStack() as waiting:
             ownership.set_stall(self, "SHARD_DATABASE_WAIT", STALL, now(), STALL_AFTER)
             waiting.callback(ownership.clear_stall, self)
-            if not (loop := current_loop.get() if self._in_loop else None):
+            if not (loop := current_loop() if self._in_loop else None):
                 loop = waits.event(), None
                 waiting.enter_context(shard.stopping.also_setting(loop[0]))
                 waiting.enter_context(participant_of(shard).signal.also_setting(loop[0]))
