@@ -166,7 +166,8 @@ def test_a_consumer_in_a_task_arrives(weir_cluster, store, kind):
 def test_an_arrival_waits_for_open_transactions_and_holds_later_ones_back(weir_cluster, store):
     acting, finish = threading.Event(), threading.Event()
     shard, client = start(weir_cluster, store, lambda shard: shard.stopping.wait(),
-                          on_barrier=lambda *_: (acting.set(), finish.wait(30)), barrier_committed=lambda *_: False)
+                          on_barrier=lambda *_: (acting.set(), finish.wait(30)),
+                          barrier_committed=lambda *_: finish.is_set())
     with ThreadPoolExecutor() as pool:
         with store.db.transaction(shard) as tx:
             with pytest.raises(RuntimeError, match="inside one of its transactions"):
