@@ -1,7 +1,7 @@
 package fsm
 
 func groupBarrierSentences() map[Reason]func(Facts) explanation {
-	const stopsTheOthers = "a barrier would wait for it, and stop the other shards meanwhile"
+	const isNeeded = "a barrier or checkpoint cannot complete without it"
 	return map[Reason]func(Facts) explanation{
 		BarrierOpen: func(f Facts) explanation {
 			return says("group %s has barrier %s open, and can have only one", f.Changefeed, f.BarrierName()).
@@ -32,11 +32,11 @@ func groupBarrierSentences() map[Reason]func(Facts) explanation {
 			return says("barrier %s of group %s has completed; nothing was changed", f.BarrierName(), f.Changefeed)
 		},
 		ShardFailing: func(f Facts) explanation {
-			return says("shard %s of group %s keeps failing", f.Table, f.Changefeed).because(stopsTheOthers).
+			return says("shard %s of group %s keeps failing", f.Table, f.Changefeed).because(isNeeded).
 				next("fix the error that this shows: weir group explain %s", GroupArguments(f.Changefeed, f.Table))
 		},
 		ShardUnowned: func(f Facts) explanation {
-			return says("shard %s of group %s has no owner", f.Table, f.Changefeed).because(stopsTheOthers).
+			return says("shard %s of group %s has no owner", f.Table, f.Changefeed).because(isNeeded).
 				next("start a worker that can take it, or see why none does: weir group explain %s", GroupArguments(f.Changefeed, f.Table))
 		},
 		BarrierCanceled: func(f Facts) explanation {

@@ -217,7 +217,7 @@ func (j *job[T]) runInTurn(ctx context.Context) (busy bool, err error) {
 			j.planSleep()
 			return false, nil
 		}
-		committed, err := j.runNext(context.WithValue(ctx, jobKey{}, true))
+		committed, err := j.runNext(ctx)
 		asked, _ := j.asked()
 		interrupted := asked || ctx.Err() != nil || shard.Reopened() != nil
 		if !committed || interrupted || shard.Worker().Node.Elapsed() >= until {

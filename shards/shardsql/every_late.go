@@ -24,9 +24,6 @@ const (
 	never = time.Duration(math.MaxInt64 / 4)
 )
 
-// jobKey marks the context of a job, whose duration its lateness watches.
-type jobKey struct{}
-
 // lateness holds the rules. Its times are readings of the node's elapsed time.
 type lateness struct {
 	// end names the oldest unhandled period, or is zero at first. due is when that period ends or has ended.

@@ -38,7 +38,6 @@ func (s *supervisor) report() {
 		"transactions of a paused worker fill a pooler"
 	waited, running := clock.Wall().Sub(s.since), s.running != nil
 	_, bounded := s.lasting.Deadline()
-	bounded = bounded || s.caller.Value(jobKey{}) != nil
 	switch {
 	case s.retried != nil && waited >= failingAfter:
 		detail = "its transaction is being retried after this error: " + s.retried.Error()

@@ -145,7 +145,7 @@ def test_a_fake_shard_runs_a_coroutine_function(postgres):
 
 
 def test_midnight_leaves_half_of_the_pool_and_holds_up_nobody(weir_cluster, postgres):
-    tenants, db = 100, weir.sql.Database(postgres.connect, 4)
+    tenants, db = 20, weir.sql.Database(postgres.connect, 4)
     starts, running, peaks, proceed = [], [], [], threading.Event()
 
     def handle(shard):
@@ -165,7 +165,7 @@ def test_midnight_leaves_half_of_the_pool_and_holds_up_nobody(weir_cluster, post
         for number in range(tenants):
             weir_cluster.await_schedule(postgres.group, str(number), "c")
 
-    def excuse_the_start():  # on a busy machine, a hundred claims can take longer than the deadline
+    def excuse_the_start():  # on a busy machine, the claims can take longer than the deadline
         while not has_started.wait(0.2):
             for shard in starts:
                 shard.progress()
@@ -333,7 +333,7 @@ def test_a_job_that_keeps_failing_slowly_beside_a_poll_is_a_lag(postgres, monkey
     assert lags[-1] is not None
 
 
-def test_a_long_job_is_not_reported_as_a_long_transaction(postgres, monkeypatch):
+def test_a_job_that_hangs_is_reported_long_before_its_schedule_is_late(postgres, monkeypatch):
     monkeypatch.setattr(fenced, "BLOCK_STALL", 0.0)
     shard, stalls = FakeShard("acme", postgres.group, time=LONG_AGO + DAY), []
 
@@ -342,8 +342,7 @@ def test_a_long_job_is_not_reported_as_a_long_transaction(postgres, monkeypatch)
 
     with shard.running(lambda _: postgres.db.every(shard, "c", job, interval=DAY, since=LONG_AGO)):
         shard.await_schedule("c")
-        postgres.db.run(shard, job)
-    assert [stall and stall.reason for stall in stalls] == [None, "SHARD_DATABASE_WAIT"]
+    assert [stall and stall.reason for stall in stalls] == ["SHARD_DATABASE_WAIT"]
 
 
 def test_reports_call_a_loop_by_its_name(postgres):

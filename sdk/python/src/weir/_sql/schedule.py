@@ -4,7 +4,6 @@ import math
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from contextvars import ContextVar
 from datetime import datetime, timedelta, timezone
 from typing import NamedTuple
 
@@ -28,9 +27,6 @@ MAX_DOUBTS = 10
 # For how long a turn may begin further periods. With one for each turn, quick jobs would fall behind beside a slow one.
 TURN_LENGTH = 0.5
 CLOCKS = {"postgresql": sql.CLOCK_POSTGRES, "mysql": sql.CLOCK_MYSQL, "sqlite": sql.CLOCK_SQLITE}
-
-# Is set during a job, whose duration its schedule watches.
-in_job = ContextVar("weir_in_job", default=False)
 
 
 class Period(NamedTuple):
@@ -170,15 +166,12 @@ class Job:
     def running(self) -> Iterator[None]:
         self._lateness.set_running(now(), True)
         self._report()
-        outer = in_job.get()
-        in_job.set(True)
         unfinished = ownership_of(self._shard).attachments
         unfinished[Lateness, self._name] = self._lateness
         try:
             yield
             unfinished.pop((Lateness, self._name), None)
         finally:
-            in_job.set(outer)  # `reset` would raise if the garbage collector ends this call
             self._lateness.set_running(now(), False)
             self._report()
 
