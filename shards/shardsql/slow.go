@@ -88,7 +88,8 @@ func (p *Pool[T]) takingTurns(ctx context.Context, c *call, l label, options []O
 	return err
 }
 
-// awaitTurn counts as sleep, and is reported as a wait for a connection is. A loop arrives at barriers meanwhile. The shard's stop ends the
+// awaitTurn counts as sleep, and is reported as a wait for a connection is. A loop arrives at barriers meanwhile. A handler
+// that calls Do can arrive only after that call, which therefore takes no turn while a barrier stops the other shards. The shard's stop ends the
 // wait without a turn, because a last transaction has only the stop grace.
 func (p *Pool[T]) awaitTurn(ctx context.Context, c *call, t *turn, inLoop bool, options []Option) error {
 	waiting, cancel := context.WithCancel(ctx)
@@ -101,16 +102,12 @@ func (p *Pool[T]) awaitTurn(ctx context.Context, c *call, t *turn, inLoop bool, 
 		c.shard.SetStall(t, errDatabaseWait.Error(), detail, since)
 	})()
 	for waiting.Err() == nil {
-		var asked bool
-		var barrier <-chan struct{}
-		if inLoop && !c.noArrival {
-			asked, barrier = c.shard.Asked()
-		}
-		if asked {
+		switch asked, barrier := c.shard.Asked(); {
+		case asked && inLoop && !c.noArrival:
 			if err := p.arrive(ctx, (*shards.Shard)(c.shard), options); err != nil {
 				return err
 			}
-		} else if t.take(waiting, c.shard, halfOf(p.db, c.link.dialect()), barrier) {
+		case !inLoop && c.shard.HoldsUpOthers(), t.take(waiting, c.shard, halfOf(p.db, c.link.dialect()), barrier):
 			return nil
 		}
 	}

@@ -210,6 +210,12 @@ func (s *Shard) Asked() (asked bool, changed <-chan struct{}) {
 	return s.isAskedBy(m), changed
 }
 
+// HoldsUpOthers reports whether a requested barrier waits for the shard, while those that have arrived do no work.
+func (s *Shard) HoldsUpOthers() bool {
+	m := s.arrival.barriers.newest.Load()
+	return s.isAskedBy(m) && !m.Checkpoint
+}
+
 // ArriveIfAsked arrives at the open requested barrier, if there is one, and returns when the shard may continue. It waits with the
 // handler's context, so that a poll with a shorter one does not cost the ownership.
 func (s *Shard) ArriveIfAsked() error {

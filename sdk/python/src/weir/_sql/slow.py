@@ -84,7 +84,10 @@ class Work:
         participant = participant_of(self._shard)
 
         def is_asked() -> bool:
-            return arrive is not None and participant.is_asked_by(participant.barriers.newest)
+            """Outside a loop, the shard arrives only after this call, which takes no turn while others are stopped."""
+            meeting = participant.barriers.newest
+            interrupts = arrive is not None if self._in_loop else not meeting.is_checkpoint
+            return interrupts and participant.is_asked_by(meeting)
 
         while not held.enter_context(turn.take(size, is_asked)) and arrive and not self._shard.stopping.is_set():
             held.close()
