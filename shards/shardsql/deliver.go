@@ -10,6 +10,7 @@ import (
 
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/shards"
+	"github.com/weir-project/weir/shards/internal/sqlfence"
 	"github.com/weir-project/weir/shards/internal/streak"
 	"github.com/weir-project/weir/shards/internal/worker"
 )
@@ -48,6 +49,9 @@ func (p *Pool[T]) Deliver[E any](
 	shard := (*worker.Shard)(s)
 	options = append(slices.Clip(options), func(s *settings) { s.mode.ReadOnly = false }) // only a fenced take shuts out a stale owner
 	config, grace := newSettings(shard, options), shard.Worker().StopGrace
+	if config.sendTimeout <= 0 {
+		return fmt.Errorf("%w: SendTimeout is %v; set a positive time", sqlfence.ErrUnavailable, config.sendTimeout)
+	}
 	d := &delivery[T, E]{
 		pool: p, shard: shard, options: options, take: take, send: send, mark: mark, timeout: config.sendTimeout,
 		idle: idleBackoff(shard, options), retry: &backoff{shard: shard, limit: maxLoopPause},
@@ -67,20 +71,23 @@ func (p *Pool[T]) Deliver[E any](
 	return d.finish()
 }
 
-// PartlySent returns the error of a send that has failed after the receiver had accepted the first n events. [Deliver] marks those. After
+// PartlySent returns the error of a send that has failed after the receiver had accepted some events. [Deliver] marks those. After
 // any other error, it marks none. That includes one that joins several, as of two receivers, since the others say nothing of those events.
-func PartlySent(n int, err error) error { return &partlySentError{n, err} }
+func PartlySent[E any](accepted []E, err error) error {
+	return &partlySentError[E]{slices.Clone(accepted), err}
+}
 
-type partlySentError struct {
-	accepted int
+// partlySentError has the events and not their number, because a send may have sorted or regrouped its batch.
+type partlySentError[E any] struct {
+	accepted []E
 	cause    error
 }
 
-func (e *partlySentError) Error() string {
-	return fmt.Sprintf("after %d events: %v", e.accepted, e.cause)
+func (e *partlySentError[E]) Error() string {
+	return fmt.Sprintf("after %d events: %v", len(e.accepted), e.cause)
 }
 
-func (e *partlySentError) Unwrap() error { return e.cause }
+func (e *partlySentError[E]) Unwrap() error { return e.cause }
 
 // outlast returns a context that ends a while after ctx, or when the shard has no time left.
 func outlast(ctx context.Context, shard *worker.Shard, by time.Duration) (context.Context, context.CancelFunc) {
@@ -134,20 +141,15 @@ func (b *batch[E]) isDone() bool {
 	}
 }
 
-// accepted returns the events that may be marked. A number that cannot be right proves nothing.
+// accepted returns the events that may be marked.
 func (b *batch[E]) accepted() []E {
 	if b.err == nil {
 		return b.events
 	}
 	for err := b.err; err != nil; err = errors.Unwrap(err) {
-		part, ok := err.(*partlySentError) //nolint:errorlint // errors.AsType would also search joined errors
-		if !ok {
-			continue
+		if part, ok := err.(*partlySentError[E]); ok { //nolint:errorlint // errors.AsType would also search joined errors
+			return part.accepted
 		}
-		if part.accepted < 0 || part.accepted > len(b.events) {
-			return nil
-		}
-		return b.events[:part.accepted]
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -72,8 +73,12 @@ func (g *tenants) start(send func(ctx context.Context, tenant string, ids []int)
 			return send(ctx, s.Name(), ids)
 		}
 		mark := func(ctx context.Context, tx *sql.Tx, ids []int) error {
-			_, err := tx.ExecContext(ctx, "DELETE FROM outbox WHERE tenant = ? AND id <= ?", s.Name(), ids[len(ids)-1])
-			return err
+			for _, id := range ids {
+				if _, err := tx.ExecContext(ctx, "DELETE FROM outbox WHERE tenant = ? AND id = ?", s.Name(), id); err != nil {
+					return err
+				}
+			}
+			return nil
 		}
 		return shardsql.Deliver(ctx, g.db, s, take, record, mark, shardsql.WakeOn(&g.waker), shardsql.PollInterval(time.Minute))
 	})
@@ -151,9 +156,9 @@ func TestAFailingSendBacksOffAndMarksOnlyWhatWasAccepted(t *testing.T) {
 			case n >= len(ids):
 				return nil
 			case n > 0:
-				return shardsql.PartlySent(n, errWebhook)
+				return shardsql.PartlySent(ids[:n], errWebhook)
 			}
-			return shardsql.PartlySent(len(ids)+1, errWebhook)
+			return shardsql.PartlySent([]string{"of another type"}, errWebhook)
 		})
 		g.Owner("g", "a")
 		g.publish("a", 1, 2, 3)
@@ -175,7 +180,7 @@ func TestAFailingSendBacksOffAndMarksOnlyWhatWasAccepted(t *testing.T) {
 func TestOneReceiversPartDoesNotCountForAnother(t *testing.T) {
 	withTenants(t, func(t *testing.T, g *tenants) {
 		g.start(func(_ context.Context, tenant string, ids []int) error {
-			part := shardsql.PartlySent(len(ids)-1, errWebhook)
+			part := shardsql.PartlySent(ids[:len(ids)-1], errWebhook)
 			if tenant == "joined" {
 				return errors.Join(part, errWebhook)
 			}
@@ -189,12 +194,28 @@ func TestOneReceiversPartDoesNotCountForAnother(t *testing.T) {
 	}, "joined", "wrapped")
 }
 
+func TestASendThatReordersItsBatchLosesNoEvent(t *testing.T) {
+	withTenants(t, func(t *testing.T, g *tenants) {
+		var accepted []int
+		w := g.start(func(_ context.Context, _ string, ids []int) error {
+			slices.Reverse(ids)
+			accepted = append(accepted, ids[0])
+			return shardsql.PartlySent(ids[:1], errWebhook)
+		})
+		g.Owner("g", "a")
+		g.publish("a", 1, 2, 3)
+		time.Sleep(time.Minute)
+		require.NoError(t, w.Stop())
+		require.Equal(t, []int{3, 2, 1}, accepted)
+	}, "a")
+}
+
 func TestAStopLetsAQuickSendFinishAndEndsASlowOne(t *testing.T) {
 	withTenants(t, func(t *testing.T, g *tenants) {
-		w := g.start(func(ctx context.Context, tenant string, _ []int) error {
+		w := g.start(func(ctx context.Context, tenant string, ids []int) error {
 			if tenant == "slow" {
 				<-ctx.Done()
-				return shardsql.PartlySent(1, ctx.Err())
+				return shardsql.PartlySent(ids[:1], ctx.Err())
 			}
 			time.Sleep(2 * time.Second)
 			return ctx.Err()

@@ -223,7 +223,7 @@ func (o *owner) deliver(ctx context.Context) error {
 		}
 		for i, e := range events {
 			if i > 0 && exists("flaky") {
-				return shardsql.PartlySent(i, errTrouble)
+				return shardsql.PartlySent(events[:i], errTrouble)
 			}
 			sent.Store(e, true)
 		}

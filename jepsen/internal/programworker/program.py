@@ -210,7 +210,7 @@ class Owner:
             await self.call("deliver", WORK_TIME)
             for accepted, event in enumerate(events):
                 if accepted and os.path.exists("flaky"):
-                    raise weir.sql.PartlySent(accepted)
+                    raise weir.sql.PartlySent(events[:accepted])
                 sent.add(event)
 
         async def mark(tx: Any, events: list[Event]) -> None:

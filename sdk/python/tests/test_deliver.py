@@ -48,17 +48,17 @@ def test_only_accepted_events_are_marked(store):
     def send(events):
         sends.append(events)
         if len(sends) == 1:
-            raise weir.sql.PartlySent(4)
+            raise weir.sql.PartlySent(2)  # a number does not say which
         if len(sends) == 2:
             return False
         if len(sends) == 3:
-            raise weir.sql.PartlySent(1) from TimeoutError()
+            raise weir.sql.PartlySent(sorted(events, reverse=True)[:1]) from TimeoutError()
         shard.stopping.set()
         time.sleep(0.05)
 
     take, mark = outbox(store)
     store.db.deliver(shard, take, send, mark)
-    assert (sends, store.values(), shard.load) == ([[1, 2, 3]] * 3 + [[2, 3]], [], 3)
+    assert (sends, store.values(), shard.load) == ([[1, 2, 3]] * 3 + [[1, 2]], [], 3)
 
 
 @on_sqlite

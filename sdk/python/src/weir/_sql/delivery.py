@@ -8,7 +8,7 @@ way at a time. Whatever is interrupted is thus taken again.
 import asyncio
 import math
 import random
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import ExitStack
 from dataclasses import dataclass, field
 from typing import Any
@@ -28,11 +28,11 @@ MAX_PAUSE = 30.0
 
 
 class PartlySent(Exception):
-    """Raise it from the cause of a failed send whose first events were accepted. `deliver` marks those."""
+    """Raise it from the cause of a failed send, with the events that were accepted. `deliver` marks those."""
 
-    def __init__(self, accepted: int) -> None:
-        super().__init__(f"the send has failed after {accepted} events")
-        self.accepted = accepted
+    def __init__(self, accepted: Iterable[Any]) -> None:
+        self.accepted = list(accepted)  # not their number, because a send may have sorted or regrouped its batch
+        super().__init__(f"the send has failed after {len(self.accepted)} events")
 
 
 @dataclass(eq=False)
@@ -45,9 +45,9 @@ class _Batch:
     error: BaseException | None = None
 
     def accepted(self) -> list[Any]:
-        """Returns the events that may be marked. A number that cannot be right proves nothing."""
-        if isinstance(self.error, PartlySent) and 0 < self.error.accepted <= len(self.events):
-            return self.events[:self.error.accepted]
+        """Returns the events that may be marked."""
+        if isinstance(self.error, PartlySent):
+            return self.error.accepted
         return self.events if self.error is None else []
 
 
