@@ -41,9 +41,7 @@ func main() {
 		log.Fatal(err)
 	}
 	accounts := &accounts{db: db, api: api}
-	if err := accounts.declare(ctx); err != nil { // an earlier process may have ended in the middle of a sign-up
-		log.Printf("declare the tenants: %v", err)
-	}
+	go accounts.keepDeclaring(ctx)
 
 	prometheus.MustRegister(workerMetrics{}, items)
 	http.Handle("GET /metrics", promhttp.Handler())

@@ -206,9 +206,15 @@ func TestEachPeriodIsBilledOnceThroughADeployAKillAndAPause(t *testing.T) {
 	paused.RequireExit(t, 0)
 	r.awaitInvoices()
 	require.NotContains(t, old.Output()+paused.Output()+last.Output(), "has left", "moves and pauses are no removals")
+	r.weir("group", "park", group, "late")
+	r.number("INSERT INTO events (tenant, payload) VALUES ('late', 'last') RETURNING 1")
 	r.request(last, http.MethodDelete, "/tenants/late")
-	r.await("the removal is seen", func() bool { return strings.Contains(last.Output(), "tenant late has left") })
-	r.request(last, http.MethodDelete, "/tenants/late")
+	r.weir("group", "resume", group, "late")
+	r.await("the removal is seen", func() bool {
+		r.request(last, http.MethodDelete, "/tenants/late")
+		return strings.Contains(last.Output(), "tenant late has left")
+	})
+	require.Zero(t, r.number("SELECT count(*) FROM events WHERE invoiced_at IS NULL"))
 	r.request(last, http.MethodPut, "/tenants/t0")
 	r.requestWithStatus(last, http.MethodPut, "/tenants/late", http.StatusGone)
 }

@@ -18,6 +18,10 @@ const (
 	signUp = `INSERT INTO tenants (name, zone) VALUES ($1, $2)
 		ON CONFLICT (name) DO UPDATE SET departed = false WHERE NOT tenants.departed RETURNING name`
 	depart = "UPDATE tenants SET departed = true WHERE name = $1 RETURNING name"
+	// A tenant who has left keeps its shard until its last event is delivered and billed.
+	listTenants = `SELECT coalesce(json_agg(name), '[]') FROM tenants WHERE NOT departed
+		OR EXISTS (SELECT FROM events WHERE tenant = name AND NOT delivered)
+		OR EXISTS (SELECT FROM events WHERE tenant = name AND delivered AND invoiced_at IS NULL)`
 )
 
 // validName keeps a name that Weir would reject out of the table, where it would make every later declaration fail.
@@ -66,9 +70,19 @@ func (a *accounts) declare(ctx context.Context) error {
 	return err
 }
 
+// keepDeclaring drops the shards of tenants who have finished, and completes a sign-up in which an earlier process has ended.
+func (a *accounts) keepDeclaring(ctx context.Context) {
+	for ctx.Err() == nil {
+		if err := a.declare(ctx); err != nil {
+			log.Printf("declare the tenants: %v", err)
+		}
+		time.Sleep(10 * time.Minute)
+	}
+}
+
 func (a *accounts) list(ctx context.Context) (names []string, err error) {
 	var array []byte
-	if err := a.db.QueryRowContext(ctx, "SELECT coalesce(json_agg(name), '[]') FROM tenants WHERE NOT departed").Scan(&array); err != nil {
+	if err := a.db.QueryRowContext(ctx, listTenants).Scan(&array); err != nil {
 		return nil, err
 	}
 	err = json.Unmarshal(array, &names)

@@ -58,7 +58,7 @@ func (app *service) handle(ctx context.Context, s *shards.Shard) error {
 func (t *tenant) schedule(ctx context.Context) (shardsql.Schedule, error) {
 	schedule := shardsql.Schedule{Name: "invoices", Interval: t.period}
 	var zoneName string
-	row := t.db.QueryRowContext(ctx, "SELECT signed_up, zone FROM tenants WHERE name = $1 AND NOT departed", t.name)
+	row := t.db.QueryRowContext(ctx, "SELECT signed_up, zone FROM tenants WHERE name = $1", t.name)
 	if err := row.Scan(&schedule.Since, &zoneName); err != nil || t.period != 0 {
 		return schedule, err
 	}
