@@ -24,7 +24,7 @@ import (
 
 // Deliver empties an outbox without holding a connection while it sends. It delivers each event at least once, and in order:
 //
-//   - take returns the shard's oldest events that are not marked, in a transaction as for [Do]. It must leave them in the outbox.
+//   - take returns the shard's oldest events that are not marked, in a transaction as for [Do]. Whatever it writes is rolled back.
 //   - send delivers them outside any transaction, and returns nil only if all were accepted; see [PartlySent] and [SendTimeout].
 //   - mark removes them from the outbox, in a second transaction. They then count as the shard's load.
 //
@@ -169,7 +169,7 @@ func (d *delivery[T, E]) begin(ctx context.Context) error {
 	var events []E
 	var items int
 	err := d.pool.do(ctx, (*shards.Shard)(d.shard), label{kind: "take", items: &items}, d.options, func(ctx context.Context, tx T) (err error) {
-		events, err = d.take(ctx, tx)
+		events, err = d.takeWithoutWrites(ctx, tx)
 		items = len(events)
 		return err
 	})
@@ -184,6 +184,20 @@ func (d *delivery[T, E]) begin(ctx context.Context) error {
 		go d.run(b)
 	}
 	return nil
+}
+
+// takeWithoutWrites undoes what take writes. The usual DELETE ... RETURNING would otherwise commit, and a failed send would lose its events.
+// A read-only transaction would not check the token, and some pools cannot begin one.
+func (d *delivery[T, E]) takeWithoutWrites(ctx context.Context, tx T) ([]E, error) {
+	own := d.pool.adapt(tx, nil)
+	if _, err := own.Exec(ctx, "SAVEPOINT weir_take"); err != nil {
+		return nil, err
+	}
+	events, err := d.take(ctx, tx)
+	if err == nil {
+		_, err = own.Exec(ctx, "ROLLBACK TO SAVEPOINT weir_take")
+	}
+	return events, err
 }
 
 func (d *delivery[T, E]) run(b *batch[E]) {

@@ -210,6 +210,22 @@ func TestASendThatReordersItsBatchLosesNoEvent(t *testing.T) {
 	}, "a")
 }
 
+func TestATakeThatDeletesLosesNoEvent(t *testing.T) {
+	eachDatabase(t, func(t *testing.T, r *rig) {
+		next, _ := r.worker("w", 1)
+		s := next()
+		require.NoError(t, r.write(r.db, s))
+		take := func(ctx context.Context, tx *sql.Tx) ([]int, error) {
+			_, err := tx.ExecContext(ctx, "DELETE FROM writes")
+			return []int{1}, err
+		}
+		send := func(context.Context, []int) error { return shards.Fatal(errWebhook) }
+		mark := func(context.Context, *sql.Tx, []int) error { return errors.New("nothing was sent") }
+		require.ErrorIs(t, shardsql.Deliver(t.Context(), r.db, s, take, send, mark), errWebhook)
+		require.Equal(t, 1, r.writes())
+	})
+}
+
 func TestAStopLetsAQuickSendFinishAndEndsASlowOne(t *testing.T) {
 	withTenants(t, func(t *testing.T, g *tenants) {
 		w := g.start(func(ctx context.Context, tenant string, ids []int) error {

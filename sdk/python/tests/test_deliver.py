@@ -8,15 +8,20 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
 from datetime import datetime, timedelta, timezone
 from functools import partial
+from types import SimpleNamespace
 
 import pytest
-from sql_fixtures import Store, connect_async, health_of
+import sqlalchemy
+from sql_fixtures import ASYNC_KINDS, Store, connect_async, database, django_alias, health_of
 
 import weir
+import weir.django
 import weir.sql
 from weir._shard import LAPSE, ownership_of
 from weir._sql import slow
 from weir.testing import eventually
+
+weir.django.allow_unfenced_threads()
 
 on_sqlite = pytest.mark.parametrize("store", ["sqlite3"], indirect=True)
 
@@ -59,6 +64,55 @@ def test_only_accepted_events_are_marked(store):
     take, mark = outbox(store)
     store.db.deliver(shard, take, send, mark)
     assert (sends, store.values(), shard.load) == ([[1, 2, 3]] * 3 + [[1, 2]], [], 3)
+
+
+def test_a_take_that_deletes_loses_no_event(store):
+    shard, sends = store.shard(1), []
+    store.write(shard, 1)
+    read, mark = outbox(store)
+
+    def take(tx):
+        events = read(tx)
+        tx.execute(f"DELETE FROM {store.table}")
+        return events
+
+    def send(events):
+        sends.append(events)
+        shard.stopping.set()
+        raise TimeoutError
+
+    store.db.deliver(shard, take, send, mark)
+    assert (sends, store.values()) == ([[1]], [1])
+
+
+@pytest.mark.parametrize("kind", [*ASYNC_KINDS, "django"])
+def test_each_front_end_undoes_a_take_and_commits_a_mark(postgres, kind):
+    shard = postgres.shard(1)
+
+    async def execute(handle, value):
+        statement = postgres.insert(value)
+        await handle.execute(sqlalchemy.text(statement) if hasattr(handle, "run_sync") else statement)
+        return [value]
+
+    async def stop(_):
+        shard.stopping.set()
+
+    async def main():
+        async with database(kind, postgres.address) as db:
+            await db.deliver(shard, lambda tx: execute(tx, 1), stop, lambda tx, _: execute(tx, 2))
+
+    def in_django(value):
+        weir.django.connections[alias].cursor().execute(postgres.insert(value))
+        return [value]
+
+    if kind == "django":
+        alias = django_alias("psycopg", postgres.address)
+        db = weir.django.Database(alias)
+        db.deliver(shard, lambda _: in_django(1), lambda _: shard.stopping.set(), lambda *_: in_django(2))
+        weir.django.connections.close_all()
+    else:
+        asyncio.run(main())
+    assert postgres.values() == [2]
 
 
 @on_sqlite
@@ -207,7 +261,7 @@ def waits_for_a_turn(shard):
 def test_two_thousand_idle_tenants_look_once_and_are_woken(postgres):
     """It counts transactions without running them, because the claims would take most of the time."""
     db, waker, takes = weir.sql.AsyncDatabase(lambda: connect_async("psycopg", postgres.address)), weir.sql.Waker(), []
-    db._fence.run = lambda shard, function: function(shard)
+    db._fence._run = lambda shard, function: function(SimpleNamespace(link=SimpleNamespace(execute=str)), shard)
     shards = [postgres.shard(1, f"t{number}", 0) for number in range(2000)]
     for shard in shards:
         ownership_of(shard).tenure = dataclasses.replace(ownership_of(shard).tenure, progress_deadline=1)
