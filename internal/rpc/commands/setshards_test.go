@@ -10,7 +10,6 @@ import (
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/fsm/logcodec"
 	"github.com/weir-project/weir/internal/rpc/commands"
-	"github.com/weir-project/weir/raftnode"
 )
 
 func TestEachPartOfAChangeFitsIntoTheLog(t *testing.T) {
@@ -21,7 +20,7 @@ func TestEachPartOfAChangeFitsIntoTheLog(t *testing.T) {
 		}
 		var added, removed []string
 		for _, part := range commands.ShardParts(&fsm.ChangeShards{Group: "g", Add: names[:16_000], Remove: names[16_000:]}) {
-			require.LessOrEqual(t, logcodec.Size(fsm.Proposal{Command: part}), raftnode.MaxCommandBytes-1024)
+			require.LessOrEqual(t, logcodec.Size(fsm.Proposal{Command: part}), 511<<10, "raftnode.MaxCommandBytes is 512 KiB")
 			require.LessOrEqual(t, len(part.Add)+len(part.Remove), fsm.MaxShardsPerCommand)
 			require.True(t, len(removed) == 0 || len(part.Add) == 0, "an addition follows a drop")
 			added, removed = append(added, part.Add...), append(removed, part.Remove...)
