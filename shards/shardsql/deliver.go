@@ -21,6 +21,9 @@ import (
 //
 // The invariant is that an event is marked only after its send has reported success, and that a call has one batch under way at a time.
 // Whatever is interrupted is thus taken again, and no event is first sent before those in front of it were accepted.
+//
+// A crash or a failover can lose events that were taken, and give their ids to new ones, which a mark would then remove unsent. So a
+// batch is marked only in the run of the database server in which it was taken.
 
 // Deliver empties an outbox without holding a connection while it sends. It delivers each event at least once, and in order:
 //
@@ -121,6 +124,9 @@ type delivery[T, E any] struct {
 	idle, retry *backoff
 	failures    streak.Streak
 	batch       *batch[E] // from its take until its mark
+	// owner is nil until serverRun has been read, and again once that run has ended.
+	owner     *sqlfence.Owner
+	serverRun sqlfence.ServerRun
 }
 
 // batch is one call of send.
@@ -157,33 +163,76 @@ func (b *batch[E]) accepted() []E {
 func (d *delivery[T, E]) step(ctx context.Context) (busy bool, err error) {
 	switch {
 	case d.batch == nil:
-		return false, d.begin(ctx)
+		return d.begin(ctx)
 	case d.batch.isDone():
 		return d.settle()
 	}
 	return false, nil
 }
 
-// begin takes a batch, and starts its send.
-func (d *delivery[T, E]) begin(ctx context.Context) error {
+// begin takes a batch, and starts its send. It is busy only if it must be repeated at once.
+func (d *delivery[T, E]) begin(ctx context.Context) (busy bool, err error) {
+	isRunKnown := d.owner != nil
+	if !isRunKnown {
+		if err := d.readServerRun(ctx); err != nil {
+			return false, err
+		}
+	}
 	var events []E
 	var items int
-	err := d.pool.do(ctx, (*shards.Shard)(d.shard), label{kind: "take", items: &items}, d.options, func(ctx context.Context, tx T) (err error) {
+	var isSameRun bool
+	err = d.pool.do(ctx, (*shards.Shard)(d.shard), label{kind: "take", items: &items}, d.options, func(ctx context.Context, tx T) (err error) {
 		events, err = d.takeWithoutWrites(ctx, tx)
-		items = len(events)
+		if items = len(events); err == nil && items > 0 {
+			isSameRun, err = d.owner.IsInRun(ctx, d.pool.adapt(tx, nil), d.serverRun)
+		}
 		return err
 	})
 	switch {
 	case err != nil:
-		return err
+		return false, err
 	case items == 0:
 		d.forgetFailures()
+	case !isSameRun && !isRunKnown:
+		return false, fmt.Errorf("%w: the database has restarted again, or the pool leads to several servers; connect to the primary", errDatabaseWait)
+	case !isSameRun:
+		d.owner = nil
+		return true, nil
 	case ctx.Err() == nil:
 		b := &batch[E]{events: events, began: d.shard.Worker().Node.Elapsed(), done: make(chan struct{})}
 		d.batch, b.stopReport = b, d.reportIfHanging(b)
 		go d.run(b)
 	}
-	return nil
+	return false, nil
+}
+
+func (d *delivery[T, E]) readServerRun(ctx context.Context) error {
+	c := newCall(d.pool.db, (*shards.Shard)(d.shard), d.options)
+	return c.onConnection(ctx, func(ctx context.Context, owner *sqlfence.Owner, conn *sql.Conn) error {
+		return owner.WithClaimer(ctx, conn, func(claimer sqlfence.Claimer) (err error) {
+			d.owner = owner
+			d.serverRun, err = claimer.ServerRun(ctx)
+			return err
+		})
+	})
+}
+
+// markInSameRun does nothing after a restart of the database. The events that it still has are then taken and sent again.
+func (d *delivery[T, E]) markInSameRun(events []E) error {
+	var items int
+	s := (*shards.Shard)(d.shard)
+	err := d.pool.do(d.marks, s, label{kind: "mark", items: &items}, d.options, func(ctx context.Context, tx T) error {
+		items = 0
+		if isSameRun, err := d.owner.IsInRun(ctx, d.pool.adapt(tx, nil), d.serverRun); !isSameRun {
+			return err
+		}
+		items = len(events)
+		return d.mark(ctx, tx, events)
+	})
+	if err == nil {
+		s.AddLoad(items)
+	}
+	return err
 }
 
 // takeWithoutWrites undoes what take writes. The usual DELETE ... RETURNING would otherwise commit, and a failed send would lose its events.
@@ -240,11 +289,9 @@ func (d *delivery[T, E]) settle() (busy bool, err error) {
 	}
 	if events := b.accepted(); len(events) > 0 {
 		d.forgetFailures()
-		s, l := (*shards.Shard)(d.shard), label{kind: "mark", items: new(len(events))}
-		if err := d.pool.do(d.marks, s, l, d.options, func(ctx context.Context, tx T) error { return d.mark(ctx, tx, events) }); err != nil {
+		if err := d.markInSameRun(events); err != nil {
 			return false, err
 		}
-		s.AddLoad(len(events))
 	}
 	if _, fatal := errors.AsType[*worker.FatalError](b.err); fatal || b.err == nil {
 		return true, b.err

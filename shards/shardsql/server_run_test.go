@@ -17,6 +17,7 @@ import (
 	"github.com/weir-project/weir/shards"
 	"github.com/weir-project/weir/shards/internal/sqlfence"
 	"github.com/weir-project/weir/shards/internal/worker"
+	"github.com/weir-project/weir/shards/shardpgx"
 	"github.com/weir-project/weir/shards/shardsql"
 )
 
@@ -109,4 +110,49 @@ func TestOnceRefusesArrivalsFromAnotherRunOfItsServer(t *testing.T) {
 		require.NoError(t, once("b", 6, earlier), "this owner has started after the refusal, so that is another database")
 		require.Equal(t, 2, r.writes())
 	})
+}
+
+func TestABatchIsNotMarkedAfterACrashThatMayHaveLostIt(t *testing.T) {
+	t.Parallel()
+	server, err := database.StartWith(t.Context(), database.PostgreSQL, database.Options{Crashable: true})
+	if err != nil {
+		database.SkipOrFail(t, err)
+	}
+	t.Cleanup(func() { assert.NoError(t, server.Stop()) })
+	at, err := server.Create(t.Context(), "app")
+	require.NoError(t, err)
+	r := newRigAt(t, postgres15, at)
+	native, err := shardpgx.NewPool(t.Context(), at.URL())
+	require.NoError(t, err)
+	defer native.Close()
+	next, _ := r.worker("w", 1)
+	s := next()
+	t.Run("database/sql", func(t *testing.T) { requireSentAgain(t, server, s, shardsql.Adapt(r.db, beginIn(r.db), sameTx)) })
+	t.Run("pgx", func(t *testing.T) { requireSentAgain(t, server, s, shardsql.Pgx(r.db, native.Begin)) })
+}
+
+func beginIn(db *sql.DB) func(context.Context) (*sql.Tx, error) {
+	return func(ctx context.Context) (*sql.Tx, error) { return db.BeginTx(ctx, nil) }
+}
+
+func sameTx(tx *sql.Tx) *sql.Tx { return tx }
+
+func requireSentAgain[T any](t *testing.T, server *database.Server, s *shards.Shard, pool *shardsql.Pool[T]) {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	sends, sendsBeforeMark := 0, 0
+	take := func(context.Context, T) ([]int, error) { return []int{1}, nil }
+	send := func(ctx context.Context, _ []int) error {
+		if sends++; sends == 1 {
+			assert.NoError(t, server.Crash(ctx))
+		}
+		return nil
+	}
+	mark := func(context.Context, T, []int) error {
+		sendsBeforeMark = sends
+		cancel()
+		return nil
+	}
+	require.NoError(t, pool.Deliver(ctx, s, take, send, mark))
+	require.Equal(t, 2, sendsBeforeMark)
 }

@@ -18,7 +18,7 @@ import weir
 import weir.django
 import weir.sql
 from weir._shard import LAPSE, ownership_of
-from weir._sql import slow
+from weir._sql import server_run, slow
 from weir.testing import eventually
 
 weir.django.allow_unfenced_threads()
@@ -83,6 +83,22 @@ def test_a_take_that_deletes_loses_no_event(store):
 
     store.db.deliver(shard, take, send, mark)
     assert (sends, store.values()) == ([[1]], [1])
+
+
+def test_a_batch_is_not_marked_after_a_restart_of_the_database(postgres, monkeypatch):
+    shard, sends = postgres.shard(1), []
+    postgres.write(shard, 1)
+
+    def send(events):
+        sends.append(events)
+        if len(sends) == 1:
+            monkeypatch.setattr(server_run, "read", lambda _: server_run.ServerRun("another", "run"))
+        else:
+            shard.stopping.set()
+
+    take, mark = outbox(postgres)
+    postgres.db.deliver(shard, take, send, mark)
+    assert (sends, postgres.values(), shard.load) == ([[1], [1]], [], 1)
 
 
 @pytest.mark.parametrize("kind", [*ASYNC_KINDS, "django"])

@@ -98,3 +98,17 @@ func (o *Owner) RequireRun(ctx context.Context, tx Tx, run ServerRun, name strin
 	}
 	return err
 }
+
+// IsInRun reports whether a transaction belongs to the run.
+func (o *Owner) IsInRun(ctx context.Context, tx Tx, run ServerRun) (same bool, err error) {
+	if run.ID == "" {
+		return true, nil
+	}
+	more := values{"run": o.runExpression(), "started": o.Dialect.literal(run.started)}
+	if standard, ok := tx.(StdTx); ok {
+		err = standard.Tx.QueryRowContext(ctx, o.expand("SELECT ${run} = ${started}", more)).Scan(&same)
+		return same, err
+	}
+	rows, err := tx.Exec(ctx, o.expand("SELECT WHERE ${run} = ${started}", more)) // native pgx, which counts selected rows
+	return rows > 0, err
+}

@@ -52,11 +52,11 @@ class _Batch:
 
 
 class Delivery:
-    """The state of one call of `deliver`. `take` and `mark` run a transaction each."""
+    """The state of one call of `deliver`. `take` and `mark` run a transaction each, and `mark` returns its count."""
 
     def __init__(
         self, shard: Shard, waits: Waits, take: Callable[[], list[Any]], send: Callable[[list[Any]], object],
-        mark: Callable[[list[Any]], object], timeout: float,
+        mark: Callable[[list[Any]], int], timeout: float,
     ) -> None:
         if not timeout > 0:
             raise ValueError("send_timeout must be a positive number of seconds")
@@ -122,8 +122,8 @@ class Delivery:
         with self._under_way:
             if events := batch.accepted():
                 self._forget_failures()
-                self._mark(events)
-                self._shard.load += len(events)
+                marked = self._mark(events)
+                self._shard.load += marked
             if batch.error:
                 self._fail(batch, batch.error)
         return batch.error is None
