@@ -112,8 +112,14 @@ func (r *run) addWaitsOfTenants(s *checker.ProgramSample, newest map[work]int64)
 func (r *run) waitsOf(key int, newest map[work]int64, now time.Duration) (waits []checker.Wait) {
 	t := r.tenants[key]
 	for _, source := range r.sources() {
-		if e, found := r.nextEvent(t, newest[work{source, key}], 0); found {
-			waits = append(waits, checker.Wait{Kind: checker.WaitOfEvent, Of: fmt.Sprintf("%s of key %d", source, key), Due: max(e.at, t.declared)})
+		of := work{source, key}
+		r.everHandled[of] = max(r.everHandled[of], newest[of])
+		if e, found := r.nextEvent(t, newest[of], 0); found {
+			due := max(e.at, t.declared)
+			if e.Number <= r.everHandled[of] { // it has not waited until the failover took its commit back
+				due = max(due, r.lost.to)
+			}
+			waits = append(waits, checker.Wait{Kind: checker.WaitOfEvent, Of: fmt.Sprintf("%s of key %d", source, key), Due: due})
 		}
 	}
 	if hasJob := r.program.Has("every") && (r.program.Has("named") || key < r.size()); hasJob {

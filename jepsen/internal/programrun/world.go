@@ -29,6 +29,8 @@ type world struct {
 	// actionSince is when a worker with the action had registered, and lost is the span whose commits a failover has lost.
 	actionSince time.Duration
 	lost        span
+	// everHandled has the highest event that a sample has seen handled.
+	everHandled map[work]int64
 	// hurry and canceling are set during the operations burst and cancels.
 	hurry, canceling bool
 
@@ -66,6 +68,7 @@ type event struct {
 
 func (w *world) begin(keys int) {
 	w.began, w.tenants, w.barrierDue = time.Now(), map[int]*tenant{}, map[string]time.Duration{}
+	w.everHandled = map[work]int64{}
 	w.actionSince, w.lost = forever, span{forever, forever}
 	for key := range keys {
 		w.tenants[key] = &tenant{present: true, troubles: map[string]bool{}}
