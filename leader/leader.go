@@ -141,6 +141,12 @@ func (l *Leader) LastProgress(ended *fsm.PlacementRecord) (session.Progress, boo
 	return r.progressAt(fsm.Dispatcher{ID: ended.Dispatcher, Epoch: ended.Epoch, Incarnation: ended.Incarnation}, r.cfg.Clock.Now())
 }
 
+// HearsNumbers reports whether a group's shards report numbers, although its watermark may not have risen yet.
+func (l *Leader) HearsNumbers(view *fsm.View, group fsm.ChangefeedID) bool {
+	r := l.current()
+	return r != nil && r.hearsNumbers(view, group)
+}
+
 // Schemes returns the URI schemes that an incarnation advertised; nil if it advertised none, or this server does not lead.
 func (l *Leader) Schemes(inc fsm.Incarnation) *session.Schemes {
 	if r := l.current(); r != nil {

@@ -161,6 +161,30 @@ func TestTheWatermarkAdvancesWhileShardsComeAndGoDuringACheckpointsAction(t *tes
 	requireWatermarkAdvances(t, shards.Config{Group: "g", OnCheckpoint: action, CheckpointEvery: time.Second}, 70)
 }
 
+func TestAShardThatWaitsForTheFirstWatermarkRaisesNoAlarm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := shardstest.New(t)
+		cluster.CreateGroup("g", "quick", "silent")
+		var starts atomic.Int32
+		cluster.Start(shards.Config{Group: "g"}, func(ctx context.Context, s *shards.Shard) error {
+			starts.Add(1)
+			if s.Name() == "quick" {
+				s.Advance(1)
+			}
+			<-ctx.Done()
+			return nil
+		})
+		cluster.Owner("g", "silent")
+		time.Sleep(1500 * time.Millisecond)
+		_, err := cluster.Client().SetShards(t.Context(), "g", []string{"new"})
+		require.NoError(t, err)
+		time.Sleep(2 * time.Second)
+		require.EqualValues(t, 2, starts.Load(), "the new shard is not held back")
+		require.Empty(t, concernsOf(t, cluster))
+		cluster.Owner("g", "new")
+	})
+}
+
 func requireWatermarkAdvances(t *testing.T, config shards.Config, signUps int) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/weir-project/weir/api/internal/render"
@@ -21,9 +22,10 @@ type contactSource interface {
 	Contact(view *fsm.View, n *fsm.Node) (liveness.Contact, bool)
 }
 
-// lastProgressSource is another.
-type lastProgressSource interface {
+// reportSource is another.
+type reportSource interface {
 	LastProgress(ended *fsm.PlacementRecord) (session.Progress, bool)
+	HearsNumbers(view *fsm.View, group fsm.ChangefeedID) bool
 }
 
 // evaluateGroup computes a group's health. Call it through s.evaluations.
@@ -61,8 +63,9 @@ func (s *Server) groupEvaluator(view *fsm.View, group fsm.Changefeed) *groupheal
 			return contact
 		}
 	}
-	if source, ok := s.config.Soft.(lastProgressSource); ok {
+	if source, ok := s.config.Soft.(reportSource); ok {
 		in.LastProgress = source.LastProgress
+		in.ReportsNumbers = sync.OnceValue(func() bool { return source.HearsNumbers(view, group.ID) })
 	}
 	in.Suspects = func() (all []grouphealth.Suspect) {
 		for _, n := range scheduler.SuspectsOf(view, group.ID) {

@@ -21,6 +21,11 @@ func (s softState) LastProgress(ended *fsm.PlacementRecord) (session.Progress, b
 	return s.leader.LastProgress(ended)
 }
 
+// HearsNumbers lets a group's health know that new shards may wait for the first watermark.
+func (s softState) HearsNumbers(view *fsm.View, group fsm.ChangefeedID) bool {
+	return s.leader.HearsNumbers(view, group)
+}
+
 // Progress implements server.SoftState.
 func (s softState) Progress(id fsm.DispatcherID) (session.Progress, bool) {
 	return s.leader.Progress(id)

@@ -100,6 +100,8 @@ type Input struct {
 	Progress func(fsm.DispatcherID) (session.Progress, bool)
 	// LastProgress returns the last report of a placement that has ended, if the leader still has it.
 	LastProgress func(*fsm.PlacementRecord) (session.Progress, bool)
+	// ReportsNumbers says whether the shards report numbers, although the watermark may not have risen yet.
+	ReportsNumbers func() bool
 	// Suspects returns the workers that the scheduler avoids. The scheduler is in a higher layer, so the caller asks it.
 	Suspects func() []Suspect
 	// Rejections describes the workers that the servers turn away.

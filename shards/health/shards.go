@@ -320,11 +320,15 @@ func (e *Evaluator) inHandover(row fsm.Dispatcher) bool {
 
 // isHeldBack reports whether the scheduler may be delaying a new shard, for the watermark or for a barrier.
 func (e *Evaluator) isHeldBack(row fsm.Dispatcher) bool {
-	if e.group.Watermark.TS > 0 && e.View.IsNewcomer(&e.group, row) {
+	if e.View.IsNewcomer(&e.group, row) && e.usesWatermark() {
 		return true
 	}
 	b, isOpen := e.View.OpenGroupBarrier(e.group.ID)
 	return isOpen && b.GathersAllShards() && e.View.IsExempt(row)
+}
+
+func (e *Evaluator) usesWatermark() bool {
+	return e.group.Watermark.TS > 0 || (e.ReportsNumbers != nil && e.ReportsNumbers())
 }
 
 // Obstacle returns what matters more than a shard's last error: that it is isolated, or that its worker is silent.
