@@ -123,10 +123,10 @@ func TestACheckpointWithTheNameOfAMarkerLetsNoShardPassIt(t *testing.T) {
 			var passes atomic.Int32
 			cluster.Start(shards.Config{Group: "g", Count: 2}, func(ctx context.Context, s *shards.Shard) error {
 				if readsBarriers || s.Name() == "1" {
-					assert.NoError(t, s.Arrive(ctx, <-s.Barriers(), nil))
+					assert.NoError(t, s.Arrive(ctx, <-s.Barriers(), nil)) //nolint:testifylint // not the test's goroutine
 				}
 				time.Sleep(atMarker[s.Name()])
-				assert.NoError(t, s.Arrive(ctx, "v2", nil))
+				assert.NoError(t, s.Arrive(ctx, "v2", nil)) //nolint:testifylint // not the test's goroutine
 				passes.Add(1)
 				<-ctx.Done()
 				return nil
