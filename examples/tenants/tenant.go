@@ -14,7 +14,7 @@ import (
 )
 
 // pollEvery only covers lost notifications, so it can be long, and an idle tenant costs next to nothing.
-const pollEvery = time.Minute
+const pollEvery = 2 * time.Minute
 
 // writeInvoice bills all events that no invoice has, so one that is delivered or committed after its own period is on a later invoice.
 const writeInvoice = `WITH billed AS (
