@@ -199,7 +199,7 @@ func (e *Evaluator) waitingBarrier(c *census, b fsm.Barrier) (Finding, bool) {
 	}
 	openMS := e.meta.TimeMS - b.OpenedMS
 	// No outage cancels a barrier in the stream, so the shards that have found it wait for a person.
-	isObstructed := !b.Requested() && !b.Begun() && (c.keepsFailing() || e.View.BarrierOutage(&e.group).Code != 0)
+	isObstructed := !b.Requested() && !b.Begun() && (c.obstructing.count > 0 || e.View.BarrierOutage(&e.group).Code != 0)
 	isBrief := !isObstructed && openMS < min(briefBarrierMS, (b.DeadlineMS-b.OpenedMS)/4)
 	if isBrief && !b.Begun() {
 		return Finding{}, false

@@ -43,8 +43,8 @@ func (e *Evaluator) blockedBarriers(c *census) (Finding, bool) {
 		return Finding{}, false
 	}
 	v := e.View.RequestObstacle(&e.group)
-	if v.OK() && c.keepsFailing() && e.meta.Level >= fsm.Level9 {
-		v.Reason, v.Facts.Table = fsm.ShardFailing, c.failing.table.Name
+	if v.OK() && c.obstructing.count > 0 && e.meta.Level >= fsm.Level9 {
+		v.Reason, v.Facts.Table = fsm.ShardFailing, c.obstructing.table.Name
 	}
 	f := Finding{
 		Reason: ReasonBarrierBlocked, Shard: v.Facts.Table, SinceMS: e.meta.TimeMS,
@@ -75,7 +75,7 @@ func (e *Evaluator) blockedBarriers(c *census) (Finding, bool) {
 	return f, true
 }
 
-// keepsFailing also holds during the brief retries of a shard that obstructs barriers, so that the finding does not come and go with them.
-func (c *census) keepsFailing() bool {
-	return c.failing.count > 0 && c.failing.row.Failures >= fsm.ObstructingFailures
+// obstructsBarriers also holds during a shard's brief retries, so that the finding does not come and go with them.
+func (e *Evaluator) obstructsBarriers(row fsm.Dispatcher) bool {
+	return row.Failures >= fsm.ObstructingFailures && isFailing(e.View, row)
 }

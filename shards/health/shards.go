@@ -33,6 +33,8 @@ type census struct {
 	perhapsWorking  int // those of them that had started
 	parkedOnRequest int // these are in no tally but anyParked
 	anyParked       tally
+	// obstructing has the shards that keep failing, whether they wait for a retry or are in one. They are in other tallies too.
+	obstructing tally
 	// These shards are not working. The excess ones wait for a worker with room.
 	parked, failing, unowned, excess, stalled tally
 	quarantined                               int              // the isolated shards that are not working
@@ -131,6 +133,8 @@ func (e *Evaluator) count() (c census) {
 		e.countStrikes(&c, t, row, &crashes)
 		if t.IsParked() {
 			c.anyParked.add(t, row, row.PhaseMS)
+		} else if !working && e.obstructsBarriers(row) {
+			c.obstructing.add(t, row, row.FailedMS)
 		}
 		switch {
 		case t.IsParkedOnRequest():
