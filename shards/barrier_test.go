@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -25,7 +26,7 @@ type counters struct {
 	counts map[string]int
 	// actions has what each attempt of the action was given, and what it found in the store when it ended.
 	actions [][2]map[string]int
-	// deaf names a shard that does not arrive.
+	// deaf has the digits of the shards that do not arrive. A change takes effect at a shard's next step.
 	deaf atomic.Value
 	// committed has the names of the barriers whose action has succeeded.
 	committed sync.Map
@@ -59,7 +60,7 @@ func (c *counters) handle(ctx context.Context, s *shards.Shard) error {
 		s.Advance(int64(c.add(s.Name(), 1)))
 		s.Progress()
 		barriers := s.Barriers()
-		if c.deaf.Load() == s.Name() {
+		if deaf, _ := c.deaf.Load().(string); strings.Contains(deaf, s.Name()) {
 			barriers = nil
 		}
 		select {
@@ -214,6 +215,8 @@ func TestASuccessorArrivesAgain(t *testing.T) {
 		time.Sleep(time.Second)
 		wait := requestBarrier(t, cluster, "one")
 		time.Sleep(20 * time.Second) // after so late a shard, the others wait long enough for the move
+		c.deaf.Store("23")           // or both could arrive before shard 3 has taken its next step
+		time.Sleep(time.Second)
 		c.deaf.Store("3")
 		time.Sleep(3 * time.Second)
 		first := c.add("0", 0)
