@@ -259,12 +259,12 @@ def test_a_cursor_that_cannot_advance_backs_off(store):
     def batch(tx, cursor):
         cursor.take(2, (0, 2))
         calls.append(time.monotonic())
-        if len(calls) == 6:
+        if len(calls) == 8:
             shard.stopping.set()
 
     shard.stopping.clear()
     store.db.consume(shard, "c", batch, **store.made_up_events())
-    assert calls[-1] - calls[0] > 0.15, "five pauses, which double from at least 5 ms"
+    assert calls[-1] - calls[-2] > 0.3, "the seventh pause, after they have doubled from at least 5 ms"
 
 
 @pytest.mark.parametrize("before, after", [(10, 14), (12, 10)], ids=["own row unchanged", "own row had passed"])
