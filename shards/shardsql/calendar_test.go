@@ -30,8 +30,9 @@ func TestCalendarsMatchTheVectors(t *testing.T) {
 		for _, want := range v.Ends {
 			p, err := Schedule{Calendar: calendars[v.Calendar]}.periodFrom(at.UnixMilli())
 			require.NoError(t, err)
-			require.Equal(t, at.In(zone), p.Start)
-			require.Equal(t, want, p.End.Format("2006-01-02T15:04:05.999-07:00"), "%s: %s", v.Zone, v.Case)
+			require.Equal(t, at.UTC(), p.Start)
+			require.Equal(t, time.UTC, p.End.Location())
+			require.Equal(t, want, p.End.In(zone).Format("2006-01-02T15:04:05.999-07:00"), "%s: %s", v.Zone, v.Case)
 			at = p.End
 		}
 	}

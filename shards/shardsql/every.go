@@ -85,7 +85,7 @@ func (s Schedule) periodFrom(position int64) (Period, error) {
 		return Period{}, fmt.Errorf("%w: the calendar of %q has returned %s for the period from %s; return a time after that start, up to the year %d",
 			errScheduleMisused, s.Name, end.Format(time.RFC3339Nano), start.Format(time.RFC3339Nano), lastYear)
 	default: // rounded down, the next period would start before this end, and the calendar would return the same end again
-		return Period{Start: start.In(end.Location()), End: end.Add(time.Millisecond - 1).Truncate(time.Millisecond)}, nil
+		return Period{Start: start, End: end.Add(time.Millisecond - 1).Truncate(time.Millisecond).UTC()}, nil
 	}
 }
 
@@ -98,8 +98,8 @@ func (s Schedule) usualLength(p Period) time.Duration {
 	return milliseconds(length)
 }
 
-// Period is the time from Start up to, but not including, End. Each period starts at the end of the previous one. Both times are in the
-// zone of the calendar's result, so Start has the local day or month. With an interval, they are in UTC.
+// Period is the time from Start up to, but not including, End. Each period starts at the end of the previous one. Both times are in UTC,
+// also with a calendar, because a column without a zone would take a local time as it is written. Start.In(zone) has the local day and month.
 type Period struct{ Start, End time.Time }
 
 // Every calls fn for each period of a schedule, in order, once the period has ended by the database's clock. fn runs as in [Do], and commits

@@ -46,7 +46,7 @@ func TestAnInvoiceIsDueMonthlyInTheTenantsZone(t *testing.T) {
 		runUntil("Asia/Kolkata", newYear)
 		require.Equal(t, 12, r.writes())
 		for i, p := range periods {
-			require.Equal(t, time.Month(i+1), p.Start.Month())
+			require.Equal(t, time.Month(i+1), p.Start.In(time.FixedZone("Kolkata", 19800)).Month())
 		}
 
 		runUntil("America/New_York", newYear.AddDate(0, 0, 40))

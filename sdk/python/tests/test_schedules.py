@@ -50,13 +50,13 @@ def test_calendars_match_the_vectors(vector):
     }
     for end in vector["ends"]:
         period = period_from(at, calendars[vector["calendar"]])
-        assert (period.start, period.end.isoformat()) == (at, end)
+        assert period == (at, datetime.fromisoformat(end))
         at = period.end
 
 
-def test_a_period_has_local_times_and_its_true_length():
+def test_a_period_is_in_utc_and_has_its_true_length():
     period = period_from(datetime(2024, 3, 30, 23, tzinfo=timezone.utc), daily("Europe/Berlin"))
-    assert (period.start.day, period.end - period.start) == (31, 23 * HOUR)
+    assert [at.isoformat() for at in period] == ["2024-03-30T23:00:00+00:00", "2024-03-31T22:00:00+00:00"]
     assert period_from(LONG_AGO, lambda start: start + DAY - timedelta(microseconds=1)).end == LONG_AGO + DAY
     months = Periods("c", None, monthly("UTC"))
     assert months.usual_length(period_from(LONG_AGO - 2 * SECOND, monthly("UTC"))) == (31 * DAY).total_seconds()
@@ -98,7 +98,8 @@ def test_an_invoice_is_due_monthly_in_the_tenants_zone(store):
         for until, months in [(new_year - SECOND / 1000, 11), (new_year, 12)]:
             shard.set_time(until)
             shard.await_schedule("invoices")
-            assert [period.start.month for period in periods] == store.values() == [*range(1, months + 1)]
+            local = [period.start.astimezone(timezone(5.5 * HOUR)) for period in periods]
+            assert [start.month for start in local] == store.values() == [*range(1, months + 1)]
     shard = shard.successor()
     with shard.running(handler("America/New_York")):
         shard.set_time(new_year + 40 * DAY)

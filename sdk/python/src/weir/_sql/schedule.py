@@ -30,9 +30,10 @@ CLOCKS = {"postgresql": sql.CLOCK_POSTGRES, "mysql": sql.CLOCK_MYSQL, "sqlite": 
 
 
 class Period(NamedTuple):
-    """The time from `start` up to, but not including, `end`. Both have the local time of the calendar, or else UTC.
+    """The time from `start` up to, but not including, `end`.
 
-    Each has a fixed offset, because Python would subtract two times of one zone without regard to a change of clocks.
+    Both are in UTC, also with a calendar, because a column without a zone would take a local time as it is written.
+    `start.astimezone(zone)` has the local day and month.
     """
 
     start: datetime
@@ -64,8 +65,7 @@ class Periods:
             raise misused(f"the calendar of {self._name!r} has returned {end!r} for the period from {start}; return a "
                           "datetime that has a time zone, and is after that start")
         # Rounded down, the next period would start before this end, and the calendar would return the same end again.
-        rounded = _time_of(-((EPOCH - end) // MILLISECOND))
-        return Period(*(_with_fixed_offset(at.astimezone(end.tzinfo)) for at in (start, rounded)))
+        return Period(start, _time_of(-((EPOCH - end) // MILLISECOND)))
 
     def usual_length(self, period: Period) -> float:
         """Returns the longer of a period and the next, since the first one of a calendar can be very short."""
@@ -81,10 +81,6 @@ def _time_of(position: int) -> datetime:
 
 def _position_of(time: datetime) -> int:
     return (time - EPOCH) // MILLISECOND
-
-
-def _with_fixed_offset(time: datetime) -> datetime:
-    return time.replace(tzinfo=timezone(time.utcoffset() or timedelta()), fold=0)
 
 
 class Job:
