@@ -116,7 +116,7 @@ func (d *data) answerShard(group *Changefeed, row Dispatcher, r *checkedReport, 
 	case !d.hasGroupBarriers():
 		return BarrierForget
 	case r.What == BarrierReportFound:
-		return d.answerFound(group, r)
+		return d.answerFound(group, row, r)
 	}
 	b, known := d.GroupBarrier(r.Key)
 	switch {

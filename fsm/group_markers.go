@@ -13,7 +13,8 @@ import (
 // completed, because the other shards will never come back to it, and must not pass it otherwise. What proves completion depends on the group:
 //
 //   - If the barrier has had an action, the proof is that action's commit. The worker asks the store, and reports the marker only if
-//     the commit is missing. The state's record of a completion is then outdated, and the shards meet again.
+//     the commit is missing. The state's record of a completion is then outdated, and the shards meet again. A worker that lacks the
+//     action cannot ask, so it is refused. Its shard then fails, and the scheduler prefers a worker with the action.
 //   - Without an action, no store knows of the barrier. The state therefore keeps its name for as long as the group exists.
 
 // Marker is the name of a barrier in a stream that has completed without an action, and whose record has been evicted.
@@ -38,18 +39,23 @@ func (m *Marker) code(c *wire.Coder) {
 //
 // If the store lacks the action's commit, the report has the key of the newest barrier that the worker knows. That dates the claim, so a
 // delayed report cannot reopen the barrier that it has brought about.
-func (d *data) answerFound(group *Changefeed, r *checkedReport) Reason {
+func (d *data) answerFound(group *Changefeed, finder Dispatcher, r *checkedReport) Reason {
 	if len(r.Pairs) != 1 || CheckBarrierName(r.Name) != nil {
 		return Malformed
 	}
 	b, known := d.stoppingBarrierNamed(group, r.Name)
 	_, hasPassed := d.markers.get(Marker{group.ID, r.Name})
-	contradictsStore := d.letsStoresDecide() && r.Key.Valid() && b.Result == BarrierWritten && b.Begun()
+	provenByStore := d.letsStoresDecide() && b.Result == BarrierWritten && b.Begun()
+	contradictsStore := provenByStore && r.Key.Valid()
+	worker, _ := d.NodeOf(finder.Incarnation)
+	cannotAskStore := group.HasAction && worker.Barriers != BarriersAct && !r.Key.Valid()
 	switch {
 	case known && b.Status != BarrierEnded:
 		return ReportInert
 	case hasPassed && !known:
 		return BarrierPass
+	case provenByStore && cannotAskStore && !b.Requested():
+		return BarrierUnwritten
 	case contradictsStore && compareBarrierKeys(r.Key, b.Key) < 0:
 		return ReportInert
 	case known && !contradictsStore && (b.Result == BarrierWritten || b.Requested()):

@@ -170,3 +170,30 @@ func TestRegularBarriersDoNotHideAStuckHandler(t *testing.T) {
 		require.InDelta(t, 16, (<-lifetimes).Seconds(), 2, "it has waited for half of the time")
 	})
 }
+
+func TestAWorkerWithoutTheActionLeavesACompletedMarkerToOneThatHasIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster, c := shardstest.New(t), newCounters()
+		var oldPasses, newPasses atomic.Int32
+		cluster.Start(c.config(actionOf(0)), passingMarker(c, &newPasses))
+		_, err := cluster.Client().WaitBarrier(t.Context(), "g", "v2")
+		require.NoError(t, err)
+		refusals := make(chan error, 100)
+		startOld := func() *shardstest.Worker {
+			return cluster.Start(shards.Config{Group: "g", Count: 4}, func(ctx context.Context, s *shards.Shard) error {
+				err := passingMarker(c, &oldPasses)(ctx, s)
+				refusals <- err
+				return err
+			})
+		}
+		startOld()
+		old := startOld()
+		time.Sleep(time.Second)
+		cluster.BeginMove("0", old)
+		time.Sleep(3 * time.Second)
+		require.Len(t, refusals, 1)
+		require.ErrorContains(t, <-refusals, `BARRIER_UNSUPPORTED: the shard has found barrier "v2" again`)
+		require.Zero(t, oldPasses.Load())
+		require.EqualValues(t, 5, newPasses.Load(), "the shard is back on the worker that can ask the store")
+	})
+}

@@ -182,6 +182,8 @@ func (p *planner) preference(pool *pool, c *choice, m *member) rank {
 // shardPreference leaves most restarts of a shard to the load, so that errors do not unbalance its group.
 func (p *planner) shardPreference(c *choice, m *member) rank {
 	switch {
+	case c.failing && !c.elsewhere && m.lacksAction: // only a worker with the action can pass a barrier again; see fsm/group_markers.go
+		return 2 * rankFailedHere
 	case c.streak.length == 1 && c.streak.origin != "" && c.streak.ranMS < longRunMS && m.name != c.streak.origin:
 		return rankFailedHere // the move has failed, and the shard is known to work where it came from
 	case c.elsewhere:

@@ -26,6 +26,8 @@ type node struct {
 	warms, leaving bool
 	// shuttingDown is also set for a worker without warm-ups.
 	shuttingDown bool
+	// lacksAction is set for a worker that lacks the action of its group's barriers.
+	lacksAction bool
 
 	placements uint64 // current and incoming, including planned ones
 	capacity   uint64
@@ -100,7 +102,7 @@ func (r *round) readNode(row *fsm.Node, f *fleet) *node {
 	}
 	if f.isGroup() {
 		n.host = hostOf(row)
-		n.warms = row.WarmUpMS > 0
+		n.warms, n.lacksAction = row.WarmUpMS > 0, f.group.HasAction && row.Barriers != fsm.BarriersAct
 	}
 	if in.Outlier != nil {
 		n.ejected, n.onTrial = in.Outlier(n.incarnation)

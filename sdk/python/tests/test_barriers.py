@@ -262,3 +262,13 @@ def test_a_late_shard_stops_nobody_and_the_barrier_completes_after_it(weir_clust
     start(weir_cluster, handler)
     assert len(client.request_barrier("b", timeout=30).arrivals) == 2
     eventually(lambda: sorted(results) == ["0", "1"])
+
+
+def test_a_worker_without_the_action_cannot_pass_a_completed_barrier_in_the_stream(weir_cluster):
+    store = []
+    new = start(weir_cluster, idle, count=1, on_barrier=lambda _, barrier: store.append(barrier.name),
+                barrier_committed=lambda _, name: name in store)
+    new.shards[0].arrive("v2")
+    new.stop()
+    with pytest.raises(weir.WeirError, match="this worker lacks the group's action"):
+        start(weir_cluster, idle, count=1).shards[0].arrive("v2")

@@ -334,7 +334,7 @@ func (s *Shard) seek(ctx context.Context, name string, changed <-chan struct{}, 
 		case <-changed:
 			return false, nil
 		case <-found.answered:
-			return true, resultOf(name, found.canceled)
+			return true, found.result
 		case <-blocked.C():
 			s.SetStall(found, reasonBarrierBlocked, fmt.Sprintf("the shard has found barrier %q and cannot open it: another barrier is open, "+
 				"a shard is parked, or a worker does not support barriers", name), since)
@@ -344,6 +344,14 @@ func (s *Shard) seek(ctx context.Context, name string, changed <-chan struct{}, 
 			return false, s.Check()
 		}
 	}
+}
+
+func resultOfSearch(name string, answer fsm.Reason) error {
+	if answer == fsm.BarrierUnwritten {
+		return advice.Errorf("BARRIER_UNSUPPORTED: the shard has found barrier %q again, and this worker lacks the group's action, so it "+
+			"cannot ask the store whether that has committed", name).Next("return this error, and the shard starts on a worker that has the action")
+	}
+	return resultOf(name, answer == fsm.BarrierCanceled)
 }
 
 func resultOf(name string, canceled bool) error {

@@ -67,8 +67,8 @@ type search struct {
 	// isUncommitted means that the store lacks the commit of the barrier's action.
 	isUncommitted bool
 	reportAt      time.Duration
-	answered      chan struct{} // closed when it turns out that the barrier has ended, and canceled is set
-	canceled      bool
+	answered      chan struct{} // closed when it turns out that the barrier has ended, and result is set
+	result        error
 }
 
 // sentReport remembers what the answers to one report are about.
@@ -440,8 +440,8 @@ func (b *barriers) handleAnswer(sent *sentReport, pair session.Pair, answer fsm.
 	m, hasEnded := sent.meeting, answer == fsm.BarrierPass || answer == fsm.BarrierCanceled
 	switch {
 	case m == nil:
-		if found := b.searches[sent.report.Name]; found != nil && hasEnded {
-			found.canceled = answer == fsm.BarrierCanceled
+		if found := b.searches[sent.report.Name]; found != nil && (hasEnded || answer == fsm.BarrierUnwritten) {
+			found.result = resultOfSearch(sent.report.Name, answer)
 			close(found.answered)
 			delete(b.searches, sent.report.Name)
 		}

@@ -26,7 +26,7 @@ from weir._gate import WriteGate, Writer
 from weir._lease import now
 from weir._steps import Signal, Steps, resolved
 from weir._stopping import Stopping
-from weir.v1.session_pb2 import BarrierOrder
+from weir.v1.session_pb2 import REPORT_ANSWER_CANCELED, REPORT_ANSWER_UNWRITTEN, BarrierOrder
 
 if TYPE_CHECKING:
     from weir._shard import Ownership
@@ -308,15 +308,21 @@ class Participant:
         self._ownership.set_stall(self, "BARRIER_BLOCKED", detail, now(), BLOCKED_AFTER)
         try:
             with self._waiting():
-                while self.barriers.newest is known and not self.is_asked_by(known) and not search.has_ended:
+                while self.barriers.newest is known and not self.is_asked_by(known) and not search.answer:
                     self._check()
                     yield None
         finally:
             self._ownership.clear_stall(self)
             self.barriers.end_search(search, self.pair)
-        if search.canceled:
+        if search.answer == REPORT_ANSWER_CANCELED:
             raise BarrierCanceled.of(name)
-        return search.has_ended
+        if search.answer == REPORT_ANSWER_UNWRITTEN:
+            raise WeirError(
+                "BARRIER_UNSUPPORTED", f"the shard has found barrier {name!r} again, and this worker lacks the group's "
+                "action, so it cannot ask the store whether that has committed; let this error end the handler, and "
+                "the shard starts on a worker that has the action",
+            )
+        return bool(search.answer)
 
     def _hand_over(self, meeting: Meeting, value_of: Callable[[], object]) -> Steps[None]:
         """Arrives at a checkpoint. A cancellation is no error, because the shard continues either way."""

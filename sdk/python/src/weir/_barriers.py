@@ -78,8 +78,8 @@ class Search:
     """The store lacks the commit of the barrier's action."""
     finders: set[Pair] = field(default_factory=set)
     report_at: float = 0.0
-    has_ended: bool = False
-    canceled: bool = False
+    answer: int = 0
+    """The answer that has ended it."""
 
     def report(self, newest: Meeting) -> pb.BarrierReport:
         return pb.BarrierReport(
@@ -268,9 +268,9 @@ class Barriers:
             self._in_flight = []
 
     def _answer_search(self, search: Search, answer: int) -> None:
-        if answer in (pb.REPORT_ANSWER_PASS, pb.REPORT_ANSWER_CANCELED) and self._searches.get(search.name) is search:
-            search.canceled = answer == pb.REPORT_ANSWER_CANCELED
-            search.has_ended = True
+        is_final = answer in (pb.REPORT_ANSWER_PASS, pb.REPORT_ANSWER_CANCELED, pb.REPORT_ANSWER_UNWRITTEN)
+        if is_final and self._searches.get(search.name) is search:
+            search.answer = answer
             del self._searches[search.name]
             self._notify_all()
 
