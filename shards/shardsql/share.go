@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/weir-project/weir/shards/internal/sqlfence"
 	"github.com/weir-project/weir/shards/internal/worker"
@@ -30,6 +31,8 @@ type share struct {
 // turn is one loop's claim to a share. It can be taken again after each release, which puts it at the end of the queue.
 type turn struct {
 	share *share
+	// patience is for how long it waits before the work continues without it. Zero means no limit. waited includes interrupted waits.
+	patience, waited time.Duration
 	// These are guarded by the share's lock. place is zero unless the turn is awaited or held.
 	place uint64
 	held  bool
@@ -44,8 +47,8 @@ func halfOf(db *sql.DB, dialect sqlfence.Dialect) int {
 	return max(cmp.Or(db.Stats().MaxOpenConnections, maxClaims)/2, 1)
 }
 
-// take waits until fewer than size turns are held. It returns false if ctx or interrupt ends the wait. The caller must be inside
-// [worker.Shard.BeginLoop], and must call release after true.
+// take waits until fewer than size turns are held, or its patience has run out. It returns false if ctx or interrupt ends the wait. The caller
+// must be inside [worker.Shard.BeginLoop], and must call release after true.
 func (t *turn) take(ctx context.Context, shard *worker.Shard, size int, interrupt <-chan struct{}) bool {
 	if nested := ctx.Value(sqlfence.LineKey{}) != nil; nested {
 		return true
@@ -53,12 +56,15 @@ func (t *turn) take(ctx context.Context, shard *worker.Shard, size int, interrup
 	waiting, grant := context.WithCancel(ctx)
 	defer grant()
 	t.join(size, grant)
+	patience := cmp.Or(t.patience, math.MaxInt64)
 	if waiting.Err() == nil {
-		shard.Sleep(waiting, math.MaxInt64, interrupt)
+		began := shard.Worker().Node.Elapsed()
+		shard.Sleep(waiting, patience-t.waited, interrupt)
+		t.waited += shard.Worker().Node.Elapsed() - began
 	}
 	// At a barrier in its stream, the shard would keep the turn from others without using it.
 	reopened := shard.Reopened()
-	if t.endWait(ctx.Err() == nil && reopened == nil) {
+	if wanted := ctx.Err() == nil && reopened == nil; t.endWait(wanted) || (wanted && t.waited >= patience) {
 		return true
 	}
 	if reopened != nil {
@@ -98,7 +104,7 @@ func (t *turn) endWait(wanted bool) bool {
 func (t *turn) release() {
 	t.share.mu.Lock()
 	defer t.share.mu.Unlock()
-	if t.place = 0; t.held {
+	if t.place, t.waited = 0, 0; t.held {
 		t.share.takeBack(t)
 	}
 }

@@ -16,6 +16,9 @@ import (
 // behind them. Work whose last transaction was slow therefore queues for half of the pool first, as jobs do for another half. A job counts
 // as slow only if it also takes half of its period. It would then be in its share most of the time, and the other jobs would fall behind.
 //
+// One slow transaction may have been chance, and those that have the turns may hang. A wait for a turn therefore ends after twice as long as
+// the work has been slow. That patience doubles with each further slow transaction, so work that stays slow soon outlasts any queue.
+//
 // Nothing tells beforehand that a transaction will be the first slow one, so enough of those at once can still fill the pool.
 // weir/_sql/slow.py has the same rules.
 
@@ -26,13 +29,21 @@ const (
 	quickRuns = 2
 	// slowRemembered bounds the memory for shards that have left the worker.
 	slowRemembered = 1 << 16
+	// longestPatience keeps the doubling from overflowing.
+	longestPatience = 24 * time.Hour
 )
 
 // slowWork remembers which work is slow. That outlasts an ownership, because a handler that hangs is started again.
 type slowWork struct {
 	share share
-	// owed has the number of quick transactions that are still needed. It is nil until there is a slow one.
-	owed atomic.Pointer[lru.Cache[workID, int]]
+	// records is nil until there is a slow transaction.
+	records atomic.Pointer[lru.Cache[workID, slowRecord]]
+}
+
+type slowRecord struct {
+	// owed is the number of quick transactions that are still needed.
+	owed     int
+	patience time.Duration
 }
 
 // workID tells the loops of a shard apart, so that a quick one neither hides a slow one nor waits because of it.
@@ -42,24 +53,33 @@ func workOf(shard *worker.Shard, l label) workID {
 	return workID{shard.Work().Group, shard.Work().Shard, l.kind, l.name}
 }
 
-func (w *slowWork) has(id workID) bool {
-	owed := w.owed.Load()
-	return owed != nil && owed.Contains(id)
+// patienceOf returns for how long the work waits for a turn, or zero if it needs none.
+func (w *slowWork) patienceOf(id workID) time.Duration {
+	if records := w.records.Load(); records != nil {
+		record, _ := records.Peek(id)
+		return record.patience
+	}
+	return 0
 }
 
-func (w *slowWork) note(id workID, isSlow bool) {
-	if isSlow {
-		if w.owed.Load() == nil {
-			owed, _ := lru.New[workID, int](slowRemembered) // fails only for a size below 1
-			w.owed.CompareAndSwap(nil, owed)
-		}
-		w.owed.Load().Add(id, quickRuns)
-	} else if owed := w.owed.Load(); owed != nil {
-		if n, found := owed.Peek(id); n > 1 {
-			owed.Add(id, n-1)
-		} else if found {
-			owed.Remove(id)
-		}
+func (w *slowWork) noteSlow(id workID, took time.Duration) {
+	if w.records.Load() == nil {
+		records, _ := lru.New[workID, slowRecord](slowRemembered) // fails only for a size below 1
+		w.records.CompareAndSwap(nil, records)
+	}
+	w.records.Load().Add(id, slowRecord{owed: quickRuns, patience: min(2*(w.patienceOf(id)+took), longestPatience)})
+}
+
+func (w *slowWork) noteQuick(id workID) {
+	records := w.records.Load()
+	if records == nil {
+		return
+	}
+	if record, found := records.Peek(id); record.owed > 1 {
+		record.owed--
+		records.Add(id, record)
+	} else if found {
+		records.Remove(id)
 	}
 }
 
@@ -69,8 +89,8 @@ func (p *Pool[T]) takingTurns(ctx context.Context, c *call, l label, options []O
 		return transact()
 	}
 	slow, id := &c.link.slow, workOf(c.shard, l)
-	if l.kind != "every" && slow.has(id) && p.db.Stats().MaxOpenConnections > 0 {
-		t, inLoop := &turn{share: &slow.share}, l.kind != "do"
+	if patience := slow.patienceOf(id); patience > 0 && l.kind != "every" && p.db.Stats().MaxOpenConnections > 0 {
+		t, inLoop := &turn{share: &slow.share, patience: patience}, l.kind != "do"
 		if !inLoop { // it is awake while it has the turn, or a call that waits beside it would hide that it hangs
 			defer c.shard.BeginLoop()()
 		}
@@ -80,10 +100,12 @@ func (p *Pool[T]) takingTurns(ctx context.Context, c *call, l label, options []O
 		defer t.release()
 	}
 	err := transact()
-	took := time.Duration(c.held.Load())
-	isSlow := took >= max(slowAfter, l.period/2)
-	if wasPaused := isSlow && c.shard.Check() != nil; took > 0 && !wasPaused { // a lapsed lease says nothing about the work
-		slow.note(id, isSlow)
+	switch took := time.Duration(c.held.Load()); {
+	case took == 0:
+	case took < max(slowAfter, l.period/2):
+		slow.noteQuick(id)
+	case c.shard.Check() == nil: // a pause that has cost the lease says nothing about the work
+		slow.noteSlow(id, took)
 	}
 	return err
 }

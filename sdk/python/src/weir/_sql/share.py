@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 
+from weir._lease import now
 from weir._shard import Shard, ownership_of, participant_of
 from weir._sql.polling import sleep_in_loop
 
@@ -90,20 +91,24 @@ class Turn:
         self._shard = shard
         self._woken = woken
         self._place = 0
+        self._waited = 0.0  # includes interrupted waits
         self._is_queued = self._is_held = False
 
     @contextmanager
-    def take(self, size: int, is_interrupted: Callable[[], bool]) -> Iterator[bool]:
-        """Waits until fewer than `size` turns are held. Yields False after a stop, or once `is_interrupted` is true."""
+    def take(self, size: int, is_interrupted: Callable[[], bool], patience: float = math.inf) -> Iterator[bool]:
+        """Waits until fewer than `size` turns are held, or for `patience` seconds.
+
+        Yields False after a stop, or once `is_interrupted` is true.
+        """
         try:
-            has_turn = is_nested() or self._wait(size, is_interrupted)
+            has_turn = is_nested() or self._wait(size, is_interrupted, patience)
             yield has_turn
         finally:
             self._share._leave(self)
         if has_turn:
-            self._place = 0
+            self._place, self._waited = 0, 0.0
 
-    def _wait(self, size: int, is_interrupted: Callable[[], bool]) -> bool:
+    def _wait(self, size: int, is_interrupted: Callable[[], bool], patience: float) -> bool:
         ownership = ownership_of(self._shard)
         while True:
             self._woken.clear()
@@ -112,11 +117,17 @@ class Turn:
             ownership.check()
             if participant_of(self._shard).gate.is_closed:  # it would keep the turn from others without using it
                 self._share._leave(self)
-            else:
-                self._share._join(self, size)
-                if self._is_held:
-                    return True
-            sleep_in_loop(self._shard, self._woken, LONGEST_SLEEP)
+                sleep_in_loop(self._shard, self._woken, LONGEST_SLEEP)
+                continue
+            self._share._join(self, size)
+            if self._is_held:
+                return True
+            if self._waited >= patience:
+                self._share._leave(self)
+                return True
+            began = now()
+            sleep_in_loop(self._shard, self._woken, min(patience - self._waited, LONGEST_SLEEP))
+            self._waited += now() - began
 
 
 def _place_of(turn: Turn) -> int:

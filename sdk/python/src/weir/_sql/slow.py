@@ -19,6 +19,8 @@ from weir._trace import current_work
 SLOW_AFTER = 1.0
 # The number of quick transactions in a row that end the queueing. One may only be an empty poll between two batches.
 QUICK_RUNS = 2
+# A wait for a turn ends after this multiple of the last slow transaction's time and of the patience before it.
+PATIENCE = 2.0
 # Bounds the memory for shards that have left the worker.
 REMEMBERED = 1 << 16
 STALL_AFTER = 3.0
@@ -27,8 +29,9 @@ STALL = ("its transactions have been slow, so it waits with other such shards fo
 IN_LOOPS = ("poll", "consume", "take", "mark")
 
 _lock = threading.Lock()
-# The quick transactions that are still needed. That outlasts an ownership, since a handler that hangs is started again.
-_owed: dict[Hashable, int] = {}
+# The quick transactions that are still needed, and the patience. That outlasts an ownership, since a handler that hangs
+# is started again.
+_records: dict[Hashable, tuple[int, float]] = {}
 # By the pool's share for jobs, which stands for the pool.
 _shares: WeakKeyDictionary[Share, Share] = WeakKeyDictionary()
 
@@ -53,7 +56,11 @@ class Work:
         self._counts = not is_action and not is_request
 
     def is_slow(self) -> bool:
-        return bool(self._counts and _owed and self._key in _owed)
+        return bool(self._counts and _records and self._key in _records)
+
+    def patience(self) -> float:
+        """Returns for how long slow work waits for a turn."""
+        return _records.get(self._key, (0, 0.0))[1]
 
     def note(self, took: float) -> None:
         is_slow = took >= self._slow_after
@@ -62,11 +69,13 @@ class Work:
         if ownership_of(self._shard).loss():  # a paused process has lost its lease, and says nothing about the work
             return
         with _lock:
-            owed = _owed.pop(self._key, 0)
-            if is_slow or owed > 1:
-                _owed[self._key] = QUICK_RUNS if is_slow else owed - 1
-            if len(_owed) > REMEMBERED:
-                del _owed[next(iter(_owed))]
+            owed, patience = _records.pop(self._key, (0, 0.0))
+            if is_slow:
+                _records[self._key] = QUICK_RUNS, PATIENCE * (patience + took)
+            elif owed > 1:
+                _records[self._key] = owed - 1, patience
+            if len(_records) > REMEMBERED:
+                del _records[next(iter(_records))]
 
     @contextmanager
     def turn(self, jobs: Share, pool_size: float, waits: Waits) -> Iterator[None]:
@@ -89,7 +98,9 @@ class Work:
             interrupts = arrive is not None if self._in_loop else not meeting.is_checkpoint
             return interrupts and participant.is_asked_by(meeting)
 
-        while not held.enter_context(turn.take(size, is_asked)) and arrive and not self._shard.stopping.is_set():
+        while not held.enter_context(turn.take(size, is_asked, self.patience())):
+            if not arrive or self._shard.stopping.is_set():
+                return
             held.close()
             arrive()
 
