@@ -14,7 +14,7 @@ import (
 //
 //   - If the barrier has had an action, the proof is that action's commit. The worker asks the store, and reports the marker only if
 //     the commit is missing. The state's record of a completion is then outdated, and the shards meet again. A worker that lacks the
-//     action cannot ask, so it is refused. Its shard then fails, and the scheduler prefers a worker with the action.
+//     action cannot ask, so it is refused. It then gives the shard up, and the scheduler prefers a worker with the action.
 //   - Without an action, no store knows of the barrier. The state therefore keeps its name for as long as the group exists.
 
 // Marker is the name of a barrier in a stream that has completed without an action, and whose record has been evicted.

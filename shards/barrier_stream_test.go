@@ -183,7 +183,8 @@ func TestAWorkerWithoutTheActionLeavesACompletedMarkerToOneThatHasIt(t *testing.
 			return cluster.Start(shards.Config{Group: "g", Count: 4}, func(ctx context.Context, s *shards.Shard) error {
 				err := passingMarker(c, &oldPasses)(ctx, s)
 				refusals <- err
-				return err
+				<-ctx.Done() // as under Together, which starts a failed loop again
+				return nil
 			})
 		}
 		startOld()
@@ -192,7 +193,7 @@ func TestAWorkerWithoutTheActionLeavesACompletedMarkerToOneThatHasIt(t *testing.
 		cluster.BeginMove("0", old)
 		time.Sleep(3 * time.Second)
 		require.Len(t, refusals, 1)
-		require.ErrorContains(t, <-refusals, `BARRIER_UNSUPPORTED: the shard has found barrier "v2" again`)
+		require.ErrorContains(t, <-refusals, `the shard has found barrier "v2" again`)
 		require.Zero(t, oldPasses.Load())
 		require.EqualValues(t, 5, newPasses.Load(), "the shard is back on the worker that can ask the store")
 	})

@@ -270,5 +270,5 @@ def test_a_worker_without_the_action_cannot_pass_a_completed_barrier_in_the_stre
                 barrier_committed=lambda _, name: name in store)
     new.shards[0].arrive("v2")
     new.stop()
-    with pytest.raises(weir.WeirError, match="this worker lacks the group's action"):
+    with pytest.raises(weir.NotOwner, match="this worker lacks the group's action"):
         start(weir_cluster, idle, count=1).shards[0].arrive("v2")

@@ -334,7 +334,7 @@ func (s *Shard) seek(ctx context.Context, name string, changed <-chan struct{}, 
 		case <-changed:
 			return false, nil
 		case <-found.answered:
-			return true, found.result
+			return true, s.resultOfSearch(name, found.answer)
 		case <-blocked.C():
 			s.SetStall(found, reasonBarrierBlocked, fmt.Sprintf("the shard has found barrier %q and cannot open it: another barrier is open, "+
 				"a shard is parked, or a worker does not support barriers", name), since)
@@ -346,10 +346,11 @@ func (s *Shard) seek(ctx context.Context, name string, changed <-chan struct{}, 
 	}
 }
 
-func resultOfSearch(name string, answer fsm.Reason) error {
+// resultOfSearch gives up a shard that cannot pass here, since a handler that tries again would get the same answer.
+func (s *Shard) resultOfSearch(name string, answer fsm.Reason) error {
 	if answer == fsm.BarrierUnwritten {
-		return advice.Errorf("BARRIER_UNSUPPORTED: the shard has found barrier %q again, and this worker lacks the group's action, so it "+
-			"cannot ask the store whether that has committed", name).Next("return this error, and the shard starts on a worker that has the action")
+		return s.Lose(reasonFailed, fmt.Sprintf("the shard has found barrier %q again, and this worker lacks the group's action, so it cannot "+
+			"ask the store whether that has committed; the shard needs a worker that has the action", name))
 	}
 	return resultOf(name, answer == fsm.BarrierCanceled)
 }

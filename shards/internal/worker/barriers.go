@@ -67,8 +67,8 @@ type search struct {
 	// isUncommitted means that the store lacks the commit of the barrier's action.
 	isUncommitted bool
 	reportAt      time.Duration
-	answered      chan struct{} // closed when it turns out that the barrier has ended, and result is set
-	result        error
+	answered      chan struct{} // closed when it turns out that the barrier has ended, and answer is set
+	answer        fsm.Reason
 }
 
 // sentReport remembers what the answers to one report are about.
@@ -441,7 +441,7 @@ func (b *barriers) handleAnswer(sent *sentReport, pair session.Pair, answer fsm.
 	switch {
 	case m == nil:
 		if found := b.searches[sent.report.Name]; found != nil && (hasEnded || answer == fsm.BarrierUnwritten) {
-			found.result = resultOfSearch(sent.report.Name, answer)
+			found.answer = answer
 			close(found.answered)
 			delete(b.searches, sent.report.Name)
 		}

@@ -316,11 +316,11 @@ class Participant:
             self.barriers.end_search(search, self.pair)
         if search.answer == REPORT_ANSWER_CANCELED:
             raise BarrierCanceled.of(name)
-        if search.answer == REPORT_ANSWER_UNWRITTEN:
-            raise WeirError(
-                "BARRIER_UNSUPPORTED", f"the shard has found barrier {name!r} again, and this worker lacks the group's "
-                "action, so it cannot ask the store whether that has committed; let this error end the handler, and "
-                "the shard starts on a worker that has the action",
+        if search.answer == REPORT_ANSWER_UNWRITTEN:  # a handler that tried again would get the same answer
+            raise self._ownership.give_up(
+                "HANDLER_FAILED", f"the shard has found barrier {name!r} again, and this worker lacks the group's "
+                "action, so it cannot ask the store whether that has committed; the shard needs a worker that has the "
+                "action",
             )
         return bool(search.answer)
 
