@@ -198,8 +198,8 @@ func (j *job[T]) step(ctx context.Context) (busy bool, err error) {
 // runInTurn handles periods for at most turnLength, so that a long catch-up queues behind the jobs of other shards again and again.
 func (j *job[T]) runInTurn(ctx context.Context) (busy bool, err error) {
 	shard := (*worker.Shard)(j.shard)
-	j.turn.share, j.turn.patience = &j.database.jobs, j.database.slow.patienceOf(workOf(shard, j.label(nil)))
-	if j.turn.patience > 0 {
+	record := j.database.slow.recordOf(workOf(shard, j.label(nil)))
+	if j.turn.share, j.turn.until = &j.database.jobs, record.until; record.owed > 0 {
 		j.turn.share = &j.database.slow.share
 	}
 	if asked, barrier := j.asked(); asked || !j.turn.take(ctx, shard, halfOf(j.pool.db, j.database.dialect()), barrier) {

@@ -31,8 +31,8 @@ type share struct {
 // turn is one loop's claim to a share. It can be taken again after each release, which puts it at the end of the queue.
 type turn struct {
 	share *share
-	// patience is for how long it waits before the work continues without it. Zero means no limit. waited includes interrupted waits.
-	patience, waited time.Duration
+	// until is the node's elapsed time at which the work continues without the turn. Zero means never.
+	until time.Duration
 	// These are guarded by the share's lock. place is zero unless the turn is awaited or held.
 	place uint64
 	held  bool
@@ -47,7 +47,7 @@ func halfOf(db *sql.DB, dialect sqlfence.Dialect) int {
 	return max(cmp.Or(db.Stats().MaxOpenConnections, maxClaims)/2, 1)
 }
 
-// take waits until fewer than size turns are held, or its patience has run out. It returns false if ctx or interrupt ends the wait. The caller
+// take waits until fewer than size turns are held, or its time has come. It returns false if ctx or interrupt ends the wait. The caller
 // must be inside [worker.Shard.BeginLoop], and must call release after true.
 func (t *turn) take(ctx context.Context, shard *worker.Shard, size int, interrupt <-chan struct{}) bool {
 	if nested := ctx.Value(sqlfence.LineKey{}) != nil; nested {
@@ -56,15 +56,13 @@ func (t *turn) take(ctx context.Context, shard *worker.Shard, size int, interrup
 	waiting, grant := context.WithCancel(ctx)
 	defer grant()
 	t.join(size, grant)
-	patience := cmp.Or(t.patience, math.MaxInt64)
+	left := func() time.Duration { return cmp.Or(t.until, math.MaxInt64) - shard.Worker().Node.Elapsed() }
 	if waiting.Err() == nil {
-		began := shard.Worker().Node.Elapsed()
-		shard.Sleep(waiting, patience-t.waited, interrupt)
-		t.waited += shard.Worker().Node.Elapsed() - began
+		shard.Sleep(waiting, left(), interrupt)
 	}
 	// At a barrier in its stream, the shard would keep the turn from others without using it.
 	reopened := shard.Reopened()
-	if wanted := ctx.Err() == nil && reopened == nil; t.endWait(wanted) || (wanted && t.waited >= patience) {
+	if wanted := ctx.Err() == nil && reopened == nil; t.endWait(wanted) || (wanted && left() <= 0) {
 		return true
 	}
 	if reopened != nil {
@@ -104,7 +102,7 @@ func (t *turn) endWait(wanted bool) bool {
 func (t *turn) release() {
 	t.share.mu.Lock()
 	defer t.share.mu.Unlock()
-	if t.place, t.waited = 0, 0; t.held {
+	if t.place = 0; t.held {
 		t.share.takeBack(t)
 	}
 }

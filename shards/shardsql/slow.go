@@ -16,8 +16,8 @@ import (
 // behind them. Work whose last transaction was slow therefore queues for half of the pool first, as jobs do for another half. A job counts
 // as slow only if it also takes half of its period. It would then be in its share most of the time, and the other jobs would fall behind.
 //
-// One slow transaction may have been chance, and those that have the turns may hang. A wait for a turn therefore ends after twice as long as
-// the work has been slow. That patience doubles with each further slow transaction, so work that stays slow soon outlasts any queue.
+// One slow transaction may have been chance, and those that have the turns may hang. Work therefore insists on a turn only for as long after
+// that transaction as it took. This patience more than doubles with each further slow one, so work that stays slow soon outlasts any queue.
 //
 // Nothing tells beforehand that a transaction will be the first slow one, so enough of those at once can still fill the pool.
 // weir/_sql/slow.py has the same rules.
@@ -42,8 +42,9 @@ type slowWork struct {
 
 type slowRecord struct {
 	// owed is the number of quick transactions that are still needed.
-	owed     int
-	patience time.Duration
+	owed int
+	// until is the node's elapsed time at which the patience ends.
+	patience, until time.Duration
 }
 
 // workID tells the loops of a shard apart, so that a quick one neither hides a slow one nor waits because of it.
@@ -53,33 +54,29 @@ func workOf(shard *worker.Shard, l label) workID {
 	return workID{shard.Work().Group, shard.Work().Shard, l.kind, l.name}
 }
 
-// patienceOf returns for how long the work waits for a turn, or zero if it needs none.
-func (w *slowWork) patienceOf(id workID) time.Duration {
+// recordOf returns the zero value unless the work has been slow.
+func (w *slowWork) recordOf(id workID) (record slowRecord) {
 	if records := w.records.Load(); records != nil {
-		record, _ := records.Peek(id)
-		return record.patience
+		record, _ = records.Peek(id)
 	}
-	return 0
+	return record
 }
 
-func (w *slowWork) noteSlow(id workID, took time.Duration) {
+func (w *slowWork) noteSlow(id workID, took, now time.Duration) {
 	if w.records.Load() == nil {
 		records, _ := lru.New[workID, slowRecord](slowRemembered) // fails only for a size below 1
 		w.records.CompareAndSwap(nil, records)
 	}
-	w.records.Load().Add(id, slowRecord{owed: quickRuns, patience: min(2*(w.patienceOf(id)+took), longestPatience)})
+	patience := min(2*w.recordOf(id).patience+took, longestPatience)
+	w.records.Load().Add(id, slowRecord{owed: quickRuns, patience: patience, until: now + patience})
 }
 
 func (w *slowWork) noteQuick(id workID) {
-	records := w.records.Load()
-	if records == nil {
-		return
-	}
-	if record, found := records.Peek(id); record.owed > 1 {
+	if record := w.recordOf(id); record.owed > 1 {
 		record.owed--
-		records.Add(id, record)
-	} else if found {
-		records.Remove(id)
+		w.records.Load().Add(id, record)
+	} else if record.owed == 1 {
+		w.records.Load().Remove(id)
 	}
 }
 
@@ -89,8 +86,8 @@ func (p *Pool[T]) takingTurns(ctx context.Context, c *call, l label, options []O
 		return transact()
 	}
 	slow, id := &c.link.slow, workOf(c.shard, l)
-	if patience := slow.patienceOf(id); patience > 0 && l.kind != "every" && p.db.Stats().MaxOpenConnections > 0 {
-		t, inLoop := &turn{share: &slow.share, patience: patience}, l.kind != "do"
+	if record := slow.recordOf(id); record.owed > 0 && l.kind != "every" && p.db.Stats().MaxOpenConnections > 0 {
+		t, inLoop := &turn{share: &slow.share, until: record.until}, l.kind != "do"
 		if !inLoop { // it is awake while it has the turn, or a call that waits beside it would hide that it hangs
 			defer c.shard.BeginLoop()()
 		}
@@ -105,7 +102,7 @@ func (p *Pool[T]) takingTurns(ctx context.Context, c *call, l label, options []O
 	case took < max(slowAfter, l.period/2):
 		slow.noteQuick(id)
 	case c.shard.Check() == nil: // a pause that has cost the lease says nothing about the work
-		slow.noteSlow(id, took)
+		slow.noteSlow(id, took, c.shard.Worker().Node.Elapsed())
 	}
 	return err
 }

@@ -1,6 +1,7 @@
 """The turns of slow transactions, beside nested ones, other threads and the progress deadline."""
 
 import contextvars
+import math
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -21,7 +22,7 @@ weir.django.allow_unfenced_threads()
 @pytest.fixture
 def postgres(tmp_path, monkeypatch, in_handler):
     """Every transaction counts as slow, and waits for its turn however long that takes."""
-    monkeypatch.setattr(slow, "PATIENCE", 1e9)
+    monkeypatch.setattr(slow.Work, "waits_until", lambda _: math.inf)
     monkeypatch.setattr(slow, "SLOW_AFTER", 0.0)
     store = Store("psycopg", tmp_path)
     yield store
@@ -101,14 +102,12 @@ def test_a_thread_that_a_poll_has_started_waits_by_itself(db, shards, start):
 
 
 def test_work_that_was_slow_once_does_not_wait_for_a_holder_that_hangs(db, shards, start, monkeypatch):
-    monkeypatch.setattr(slow, "PATIENCE", 2.0)
-    entered = threading.Event()
-    for shard in shards:
-        db.run(shard, lambda tx: time.sleep(0.2))
+    monkeypatch.undo()
+    entered, began = threading.Event(), time.monotonic()
+    for shard in reversed(shards):
+        db.run(shard, lambda tx: time.sleep(1.0))
     start(db.run, shards[1], lambda tx: (entered.set(), shards[1].stopping.wait()))
     assert entered.wait(10)
-    for at_least in (0.4, 0.8):  # the second has been slow twice
-        began = time.monotonic()
-        start(db.run, shards[0], lambda tx: None).result(30)
-        assert time.monotonic() - began >= at_least
+    start(db.run, shards[0], lambda tx: None).result(30)
+    assert time.monotonic() - began >= 3.0, "two slow transactions, and a wait as long as one"
     assert not waiting(db)

@@ -91,43 +91,40 @@ class Turn:
         self._shard = shard
         self._woken = woken
         self._place = 0
-        self._waited = 0.0  # includes interrupted waits
         self._is_queued = self._is_held = False
 
     @contextmanager
-    def take(self, size: int, is_interrupted: Callable[[], bool], patience: float = math.inf) -> Iterator[bool]:
-        """Waits until fewer than `size` turns are held, or for `patience` seconds.
+    def take(self, size: int, is_interrupted: Callable[[], bool], until: float = math.inf) -> Iterator[bool]:
+        """Waits until fewer than `size` turns are held, or the time `until` has come.
 
         Yields False after a stop, or once `is_interrupted` is true.
         """
         try:
-            has_turn = is_nested() or self._wait(size, is_interrupted, patience)
+            has_turn = is_nested() or self._wait(size, is_interrupted, until)
             yield has_turn
         finally:
             self._share._leave(self)
         if has_turn:
-            self._place, self._waited = 0, 0.0
+            self._place = 0
 
-    def _wait(self, size: int, is_interrupted: Callable[[], bool], patience: float) -> bool:
+    def _wait(self, size: int, is_interrupted: Callable[[], bool], until: float) -> bool:
         ownership = ownership_of(self._shard)
         while True:
             self._woken.clear()
             if self._shard.stopping.is_set() or is_interrupted():
                 return False
             ownership.check()
+            left = math.inf
             if participant_of(self._shard).gate.is_closed:  # it would keep the turn from others without using it
                 self._share._leave(self)
-                sleep_in_loop(self._shard, self._woken, LONGEST_SLEEP)
-                continue
-            self._share._join(self, size)
-            if self._is_held:
-                return True
-            if self._waited >= patience:
-                self._share._leave(self)
-                return True
-            began = now()
-            sleep_in_loop(self._shard, self._woken, min(patience - self._waited, LONGEST_SLEEP))
-            self._waited += now() - began
+            else:
+                self._share._join(self, size)
+                if self._is_held:
+                    return True
+                if (left := until - now()) <= 0:
+                    self._share._leave(self)
+                    return True
+            sleep_in_loop(self._shard, self._woken, min(left, LONGEST_SLEEP))
 
 
 def _place_of(turn: Turn) -> int:

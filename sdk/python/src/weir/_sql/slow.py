@@ -4,6 +4,7 @@ import math
 import threading
 from collections.abc import Callable, Hashable, Iterator
 from contextlib import ExitStack, contextmanager
+from typing import NamedTuple
 from weakref import WeakKeyDictionary
 
 from weir._arrival import at_barrier, in_checkpoint
@@ -19,8 +20,6 @@ from weir._trace import current_work
 SLOW_AFTER = 1.0
 # The number of quick transactions in a row that end the queueing. One may only be an empty poll between two batches.
 QUICK_RUNS = 2
-# A wait for a turn ends after this multiple of the last slow transaction's time and of the patience before it.
-PATIENCE = 2.0
 # Bounds the memory for shards that have left the worker.
 REMEMBERED = 1 << 16
 STALL_AFTER = 3.0
@@ -28,10 +27,18 @@ STALL = ("its transactions have been slow, so it waits with other such shards fo
          "out of them")
 IN_LOOPS = ("poll", "consume", "take", "mark")
 
+
+class Record(NamedTuple):
+    owed: int = 0
+    """The quick transactions that are still needed."""
+    patience: float = 0.0
+    until: float = 0.0
+    """When the patience ends."""
+
+
 _lock = threading.Lock()
-# The quick transactions that are still needed, and the patience. That outlasts an ownership, since a handler that hangs
-# is started again.
-_records: dict[Hashable, tuple[int, float]] = {}
+# These outlast an ownership, since a handler that hangs is started again.
+_records: dict[Hashable, Record] = {}
 # By the pool's share for jobs, which stands for the pool.
 _shares: WeakKeyDictionary[Share, Share] = WeakKeyDictionary()
 
@@ -58,9 +65,9 @@ class Work:
     def is_slow(self) -> bool:
         return bool(self._counts and _records and self._key in _records)
 
-    def patience(self) -> float:
-        """Returns for how long slow work waits for a turn."""
-        return _records.get(self._key, (0, 0.0))[1]
+    def waits_until(self) -> float:
+        """Returns the time at which slow work continues without a turn."""
+        return _records.get(self._key, Record()).until
 
     def note(self, took: float) -> None:
         is_slow = took >= self._slow_after
@@ -69,11 +76,12 @@ class Work:
         if ownership_of(self._shard).loss():  # a paused process has lost its lease, and says nothing about the work
             return
         with _lock:
-            owed, patience = _records.pop(self._key, (0, 0.0))
+            record = _records.pop(self._key, Record())
             if is_slow:
-                _records[self._key] = QUICK_RUNS, PATIENCE * (patience + took)
-            elif owed > 1:
-                _records[self._key] = owed - 1, patience
+                patience = 2 * record.patience + took
+                _records[self._key] = Record(QUICK_RUNS, patience, now() + patience)
+            elif record.owed > 1:
+                _records[self._key] = record._replace(owed=record.owed - 1)
             if len(_records) > REMEMBERED:
                 del _records[next(iter(_records))]
 
@@ -98,7 +106,7 @@ class Work:
             interrupts = arrive is not None if self._in_loop else not meeting.is_checkpoint
             return interrupts and participant.is_asked_by(meeting)
 
-        while not held.enter_context(turn.take(size, is_asked, self.patience())):
+        while not held.enter_context(turn.take(size, is_asked, self.waits_until())):
             if not arrive or self._shard.stopping.is_set():
                 return
             held.close()
