@@ -26,6 +26,8 @@ type WatermarkInfo struct {
 	For time.Duration
 	// Still is how long the watermark has been stalled: the time since this leader last saw it advance.
 	Still time.Duration
+	// Incomplete is the part of that time in which some shard of a group has always lacked a number.
+	Incomplete time.Duration
 }
 
 // BarrierInfo describes the progress of an open barrier.
@@ -126,7 +128,7 @@ func (r *leaderTerm) watermark(feed fsm.Changefeed) (WatermarkInfo, bool) {
 	now := r.cfg.Clock.Now()
 	return WatermarkInfo{
 		Changefeed: feed.Name, ID: feed.ID, Watermark: feed.Watermark, Holder: h.Holder,
-		For: clock.MaxElapsed(h.since, now), Still: clock.MaxElapsed(h.advancedAt, now),
+		For: clock.MaxElapsed(h.since, now), Still: clock.MaxElapsed(h.advancedAt, now), Incomplete: clock.MaxElapsed(h.completeAt, now),
 	}, true
 }
 

@@ -83,6 +83,8 @@ type holderRecord struct {
 	// watermark is the last observed value, and advancedAt is when it was first observed.
 	watermark  fsm.Position
 	advancedAt clock.Reading
+	// completeAt is when every shard of a group last had a number.
+	completeAt clock.Reading
 }
 
 // watermarkLoop periodically advances the watermarks.
@@ -116,7 +118,7 @@ func (r *leaderTerm) checkpointCommands(view *fsm.View, only []fsm.ChangefeedID,
 			continue
 		}
 		cmd, holder := r.bound(view, feed)
-		holders[feed.ID] = holderRecord{holder, now, feed.Watermark, now}
+		holders[feed.ID] = holderRecord{holder, now, feed.Watermark, now, now}
 		if cmd != nil {
 			commands = append(commands, cmd)
 		}
@@ -238,6 +240,9 @@ func (r *leaderTerm) recordHolders(latest map[fsm.ChangefeedID]holderRecord, all
 		}
 		if ok && old.watermark == h.watermark {
 			h.advancedAt = old.advancedAt
+			if isComplete := h.Kind == HolderNode && h.At.TS > 0; !isComplete {
+				h.completeAt = old.completeAt
+			}
 		}
 		latest[feed] = h
 		if !all {

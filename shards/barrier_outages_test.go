@@ -185,6 +185,31 @@ func TestAShardThatWaitsForTheFirstWatermarkRaisesNoAlarm(t *testing.T) {
 	})
 }
 
+func TestHealthReportsAWatermarkThatMovesKeepFromRising(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := shardstest.New(t)
+		a, b := startPair(cluster, shards.Config{Group: "g", Count: 4}, func(ctx context.Context, s *shards.Shard) error {
+			if actionOf(3*time.Second)(ctx, s) == nil {
+				s.Advance(7)
+			}
+			<-ctx.Done()
+			return nil
+		})
+		time.Sleep(time.Minute)
+		cluster.Move("0", b)
+		require.Empty(t, concernsOf(t, cluster), "a watermark that stands still is no problem by itself, nor is one move")
+		for range 4 {
+			for _, to := range []*shardstest.Worker{a, b} {
+				time.Sleep(2 * time.Second)
+				cluster.Move("0", to)
+			}
+		}
+		require.Contains(t, concernsOf(t, cluster)["WATERMARK_HELD"].GetDetail(), "has reported no number since it started")
+		time.Sleep(10 * time.Second)
+		require.Empty(t, concernsOf(t, cluster))
+	})
+}
+
 func requireWatermarkAdvances(t *testing.T, config shards.Config, signUps int) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {

@@ -67,6 +67,10 @@ func (s *Server) groupEvaluator(view *fsm.View, group fsm.Changefeed) *groupheal
 		in.LastProgress = source.LastProgress
 		in.ReportsNumbers = sync.OnceValue(func() bool { return source.HearsNumbers(view, group.ID) })
 	}
+	if source, ok := s.config.Soft.(watermarkSource); ok {
+		info, _ := source.Watermark(group.ID)
+		in.LacksNumberFor = info.Incomplete
+	}
 	in.Suspects = func() (all []grouphealth.Suspect) {
 		for _, n := range scheduler.SuspectsOf(view, group.ID) {
 			all = append(all, grouphealth.Suspect{Node: n.Node, Failures: n.Failures, LastMS: n.LastMS, Reason: n.Reason, Detail: n.Detail})

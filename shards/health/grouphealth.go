@@ -102,6 +102,8 @@ type Input struct {
 	LastProgress func(*fsm.PlacementRecord) (session.Progress, bool)
 	// ReportsNumbers says whether the shards report numbers, although the watermark may not have risen yet.
 	ReportsNumbers func() bool
+	// LacksNumberFor is for how long some shard has always been without a number.
+	LacksNumberFor time.Duration
 	// Suspects returns the workers that the scheduler avoids. The scheduler is in a higher layer, so the caller asks it.
 	Suspects func() []Suspect
 	// Rejections describes the workers that the servers turn away.

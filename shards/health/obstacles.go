@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
@@ -10,24 +11,43 @@ import (
 // A group may tolerate a failing shard, and a shard that a user has parked is no problem by itself. But barriers and the watermark need
 // every shard, so either one ends them for the whole group. This file reports that, in a group that uses them.
 
-// ReasonWatermarkHeld is the reason code of a parked shard that keeps its group's watermark from rising.
+// ReasonWatermarkHeld is the reason code of shards that keep their group's watermark from rising, because they report no number.
 const ReasonWatermarkHeld = "WATERMARK_HELD"
+
+// numberPatience is for how long a group may lack some shard's number.
+const numberPatience = 10 * time.Second
 
 // obstacleProblems are those during which the other shards work.
 func (e *Evaluator) obstacleProblems(c *census) (found []problem) {
 	if f, blocked := e.blockedBarriers(c); blocked {
 		found = append(found, problem{f, longPatienceMS})
 	}
-	if parked := &c.anyParked; parked.count > 0 && e.group.Watermark.TS > 0 {
-		cause := fmt.Sprintf("shard %s is parked, and the watermark never passes a shard", parked.table.Name)
-		found = append(found, problem{Finding{
-			Reason: ReasonWatermarkHeld, Shard: parked.table.Name, SinceMS: parked.sinceMS,
-			Summary: fmt.Sprintf("The watermark of group %s cannot rise.", e.group.Name),
-			Cause:   advice.Sentence(cause), Detail: "the watermark cannot rise: " + cause,
-			NextStep: e.unparkAdvice(), Command: "weir group resume " + fsm.GroupArguments(e.group.Name, parked.table.Name),
-		}, longPatienceMS})
+	if f, held := e.heldWatermark(c); held {
+		found = append(found, problem{f, longPatienceMS})
 	}
 	return found
+}
+
+// heldWatermark also covers shards that start in turn, none of which lacks its number for long. While no shard works, another finding
+// has the real problem.
+func (e *Evaluator) heldWatermark(c *census) (Finding, bool) {
+	f := Finding{Reason: ReasonWatermarkHeld, Summary: fmt.Sprintf("The watermark of group %s cannot rise.", e.group.Name)}
+	var cause string
+	switch parked := &c.anyParked; {
+	case e.group.Watermark.TS == 0:
+		return Finding{}, false
+	case parked.count > 0:
+		cause = fmt.Sprintf("shard %s is parked, and the watermark never passes a shard", parked.table.Name)
+		f.Shard, f.SinceMS = parked.table.Name, parked.sinceMS
+		f.NextStep, f.Command = e.unparkAdvice(), "weir group resume "+fsm.GroupArguments(e.group.Name, f.Shard)
+	case e.LacksNumberFor >= numberPatience && c.working > 0:
+		cause, f.SinceMS = "there is always a shard that does not run, or has reported no number since it started", e.before(e.LacksNumberFor)
+		f.NextStep, f.Command = "Look up that shard. Let each handler report a number as soon as it starts.", "weir group watermark "+e.group.Name
+	default:
+		return Finding{}, false
+	}
+	f.Cause, f.Detail = advice.Sentence(cause), "the watermark cannot rise: "+cause
+	return f, true
 }
 
 func (e *Evaluator) unparkAdvice() string {

@@ -74,7 +74,7 @@ var catalog = []section{
 		{"BARRIER_ACTION_UNRECORDED", "A barrier's action began a transaction that could be repeated.", "Write with `shardsql.Once`."},
 		{"BARRIER_ONCE_MISUSED", "`Once` was called outside its barrier's action, or twice for one database.", "Put all writes into one call."},
 		{"BARRIER_BLOCKED", "No barrier of the group can complete, or a shard cannot open one that it has found.", "See why with `weir group get`."},
-		{"WATERMARK_HELD", "A parked shard keeps its group's watermark from rising.", "Resume the shard, or drop it."},
+		{"WATERMARK_HELD", "A group's watermark cannot rise, because a shard is parked or reports no number.", "See why with `weir group get`."},
 		{"NOT_CONFIRMED", "The command would stop live work, and its question was not answered with yes.", "Answer yes, or add `--yes`."},
 		{"GROUP_REMOVING", "The group is being removed.", "Wait until its last shard has stopped."},
 		{"SHARD_PARKED", "A worker has reported a fatal error for the shard, or a user has parked it.", "Fix the cause, then run `weir group resume GROUP SHARD`."},
