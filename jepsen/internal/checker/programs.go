@@ -22,11 +22,11 @@ const (
 	// A healthy shard is behind while its work has waited for usualWait, and may be so for half of a run, or for behindAlwaysFine.
 	usualWait        = 3 * time.Second
 	behindAlwaysFine = 10 * time.Second
-	// overdueAfter is when health has to know of a wait, and falseFor how long a report may be wrong.
-	overdueAfter = 10 * time.Second
+	// OverdueAfter is when health has to know of a wait, and falseFor how long a report may be wrong.
+	OverdueAfter = 10 * time.Second
 	falseFor     = 3 * time.Second
 	// reportLasts lets a report of overdue work stand for a while. If the work then waits for another cause, Weir has as long again.
-	reportLasts = overdueAfter + falseFor
+	reportLasts = OverdueAfter + falseFor
 	// AlarmAfterTrouble is how long health may remember trouble.
 	AlarmAfterTrouble = time.Minute
 )
@@ -135,7 +135,7 @@ func Truth(samples []ProgramSample) []Finding {
 // isOverdue is asked about the last sample. Work that catches up is not overdue, however old it is.
 func isOverdue(w Wait, samples []ProgramSample) bool {
 	now := samples[len(samples)-1].At
-	if w.Hidden || now-w.Due <= overdueAfter {
+	if w.Hidden || now-w.Due <= OverdueAfter {
 		return false
 	}
 	for _, s := range slices.Backward(samples) {

@@ -164,9 +164,14 @@ func (r *run) addWatermark(s *checker.ProgramSample, g *weirv1.Group, newest map
 			reading.Unhandled = e.Number
 		}
 	}
+	if len(r.watermarks) > 0 && r.watermarks[len(r.watermarks)-1].Watermark != reading.Watermark {
+		r.watermarkRose = s.At
+	}
 	r.watermarks = append(r.watermarks, reading)
 	if next := int(reading.Watermark); next < len(r.events) && !r.ended {
 		hidden := r.anyTenant(func(t *tenant) bool { return t.unwatched })
+		// Weir sees when the watermark stands still, but only the application knows how old a number is.
+		hidden = hidden || s.At-r.watermarkRose < checker.OverdueAfter
 		s.Waits = append(s.Waits, checker.Wait{Kind: checker.WaitOfWatermark, Of: "the watermark", Due: r.events[next].at, Hidden: hidden})
 	}
 }

@@ -34,8 +34,9 @@ type world struct {
 	// hurry and canceling are set during the operations burst and cancels.
 	hurry, canceling bool
 
-	samples    []checker.ProgramSample
-	watermarks []checker.WatermarkReading
+	samples       []checker.ProgramSample
+	watermarks    []checker.WatermarkReading
+	watermarkRose time.Duration
 }
 
 // forever stands for a time that has not come.
@@ -141,7 +142,11 @@ func (r *run) records(ctx context.Context, complete bool) (*checker.ProgramRecor
 	}
 	for _, e := range r.endings {
 		// A barrier in the stream is found again after a failover, but nothing repeats a request.
-		isLost := r.lost.from <= e.to && e.from <= r.lost.to && (!e.inStream || !complete)
+		mayBeUndone := r.lost.from <= e.to && e.from <= r.lost.to
+		isLost := mayBeUndone && (!e.inStream || !complete)
+		if mayBeUndone && e.inStream { // the shards' other loops have gone on until the second meeting
+			e.Values = ""
+		}
 		hasAction := e.isCheckpoint || r.program.Has("action") || r.actionSince < e.from
 		e.NeedsAction = hasAction && !isLost
 		records.Endings = append(records.Endings, e.Ending)
