@@ -16,7 +16,7 @@ const shortSeeds = 4
 type programsCommand struct {
 	Time     time.Duration `default:"1h" help:"Start no further program once the runs add up to this."`
 	Seeds    int           `help:"Run at most this many programs. Default: no limit, or 4 with --short."`
-	Parallel int           `default:"2" help:"Programs that run at once. Each needs up to half a processor."`
+	Parallel int           `default:"2" help:"Programs that run at once. Each needs up to a processor, but one with many shards in Python runs alone."`
 	All      bool          `help:"Include the combinations that are known to fail."`
 	Shrink   bool          `default:"true" negatable:"" help:"Shrink each failing program, except with --short."`
 	Program  []string      `sep:"none" placeholder:"WORD,..." help:"Run this program instead of generated ones. Repeatable."`

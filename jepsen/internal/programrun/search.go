@@ -43,6 +43,7 @@ type Search struct {
 
 	template Job
 	runs     atomic.Int64
+	machine  sync.RWMutex
 	mu       sync.Mutex
 	spent    time.Duration
 	passed   int
@@ -142,8 +143,19 @@ func (s *Search) sideBySide(count int, do func(i int) (more bool, err error)) er
 	return errors.Join(errs...)
 }
 
+// reserve lets a program with many shards in Python run alone. It needs more than a processor, and would otherwise measure the machine.
+func (s *Search) reserve(p program.Program) (release func()) {
+	if p.Has("many") && p.Has("python", "asyncio", "deploy-language") {
+		s.machine.Lock()
+		return s.machine.Unlock
+	}
+	s.machine.RLock()
+	return s.machine.RUnlock
+}
+
 // try runs a program, and reports on it.
 func (s *Search) try(ctx context.Context, name string, p program.Program) error {
+	defer s.reserve(p)()
 	began := time.Now()
 	result, dir, err := s.perform(ctx, name, p)
 	if err != nil {
@@ -214,6 +226,7 @@ func (f *failure) repeats(earlier failure) bool {
 func (s *Search) reproduce(ctx context.Context, f failure, trials []program.Program) []bool {
 	failed := make([]bool, len(trials))
 	_ = s.sideBySide(len(trials), func(i int) (bool, error) {
+		defer s.reserve(trials[i])()
 		result, dir, err := s.perform(ctx, fmt.Sprintf("%s-trial-%d", f.name, s.runs.Add(1)), trials[i])
 		if failed[i] = slices.ContainsFunc(result.Findings, f.isLike); err == nil && !failed[i] {
 			err = os.RemoveAll(dir)

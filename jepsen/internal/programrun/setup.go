@@ -17,7 +17,7 @@ import (
 	"github.com/weir-project/weir/jepsen/internal/hosts"
 )
 
-// setUp returns when every shard runs. The run's time starts then.
+// setUp returns when every shard runs, and no job is late. The run's time starts then.
 func (r *run) setUp(ctx context.Context) (err error) {
 	r.log.Print(r.program)
 	if r.store, err = startStore(ctx, r.program, r.onClose); err != nil {
@@ -42,8 +42,22 @@ func (r *run) setUp(ctx context.Context) (err error) {
 	if err == nil && r.program.Has("failover") {
 		err = r.store.pair.Follow(ctx)
 	}
+	if err == nil && r.program.Has("every") && !r.program.Has("midnight") {
+		err = eventually(ctx, time.Minute, func() error { return r.checkJobsAreOnTime(ctx) })
+	}
 	r.begin(r.keys())
 	r.log.Print("the run begins")
+	return err
+}
+
+// checkJobsAreOnTime keeps the periods that have ended during the setup from counting against the run.
+func (r *run) checkJobsAreOnTime(ctx context.Context) error {
+	newest, err := r.store.progress(ctx)
+	for key := 0; err == nil && key < r.size(); key++ {
+		if time.Since(time.UnixMilli(newest[work{checker.PeriodSource, key}])) > r.longestPeriod()+sampleInterval {
+			return fmt.Errorf("the job of key %d is late", key)
+		}
+	}
 	return err
 }
 
@@ -117,7 +131,10 @@ func (r *run) newClient(losesResponses *atomic.Bool) (*client.Client, error) {
 	return c, err
 }
 
-// lossyConn breaks at random, just when a response has arrived.
+// longResponse is the size in bytes from which a read is taken for one of the many parts of a response.
+const longResponse = 4096
+
+// lossyConn breaks at random, just when a response has arrived. If each part counted, a bulk action would hardly ever succeed.
 type lossyConn struct {
 	net.Conn
 	loses *atomic.Bool
@@ -126,7 +143,7 @@ type lossyConn struct {
 
 func (c *lossyConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	if n > 0 && c.loses.Load() && rand.IntN(c.oneIn) == 0 {
+	if isShort := n > 0 && n < longResponse; isShort && c.loses.Load() && rand.IntN(c.oneIn) == 0 {
 		return 0, errors.Join(net.ErrClosed, c.Close())
 	}
 	return n, err
