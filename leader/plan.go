@@ -227,7 +227,8 @@ func (r *leaderTerm) input(view *fsm.View) scheduler.Input {
 	return scheduler.Input{
 		View: view, Limits: r.cfg.Limits, Usable: r.usable(view), Leaving: r.isHandingOver, Packed: costsSlots,
 		Loads: loads, Speed: loads.speed, InLongWrite: loads.inLongWrite, Outlier: r.outliers.standing, Failing: r.outliers.failing,
-		ReportsNumbers: func(group fsm.ChangefeedID) bool { return r.hearsNumbers(view, group) },
+		ReportsNumbers:   func(group fsm.ChangefeedID) bool { return r.hearsNumbers(view, group) },
+		WatermarkIsStuck: r.watermarkIsStuck,
 		// A new leader does not know a node's schemes until the node has sent its Hello. The node is not usable before that, so
 		// unknown schemes are never mistaken for a node that supports everything.
 		Supports: eligible.supports, WhyUnsupported: eligible.whyNot,

@@ -240,7 +240,7 @@ func (r *leaderTerm) recordHolders(latest map[fsm.ChangefeedID]holderRecord, all
 		}
 		if ok && old.watermark == h.watermark {
 			h.advancedAt = old.advancedAt
-			if isComplete := h.Kind == HolderNode && h.At.TS > 0; !isComplete {
+			if !h.hasAllNumbers() {
 				h.completeAt = old.completeAt
 			}
 		}
@@ -257,6 +257,17 @@ func (r *leaderTerm) recordHolders(latest map[fsm.ChangefeedID]holderRecord, all
 // same reports whether both records have the same holder, ignoring its position.
 func (h holderRecord) same(o holderRecord) bool {
 	return h.Kind == o.Kind && h.Dispatcher == o.Dispatcher && h.Barrier == o.Barrier && h.Incarnation == o.Incarnation
+}
+
+func (h holderRecord) hasAllNumbers() bool { return h.Kind == HolderNode && h.At.TS > 0 }
+
+// watermarkIsStuck reports whether a group's watermark is held by a shard whose number does not rise, or by one that has no owner.
+func (r *leaderTerm) watermarkIsStuck(group fsm.ChangefeedID) bool {
+	h, _ := r.heldBy(group)
+	if h.hasAllNumbers() {
+		return !h.watermark.Less(h.At)
+	}
+	return h.Kind == HolderDispatcher && h.Phase == fsm.Absent
 }
 
 // heldBy returns the holder of a watermark, if known.

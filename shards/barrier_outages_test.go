@@ -185,6 +185,27 @@ func TestAShardThatWaitsForTheFirstWatermarkRaisesNoAlarm(t *testing.T) {
 	})
 }
 
+func TestNewShardsDoNotWaitForAWatermarkThatCannotRise(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := shardstest.New(t)
+		cluster.CreateGroup("g", "idle")
+		cluster.Start(shards.Config{Group: "g"}, func(ctx context.Context, s *shards.Shard) error {
+			s.Advance(7)
+			<-ctx.Done()
+			return nil
+		})
+		time.Sleep(10 * time.Second)
+		for i := range 5 {
+			began := time.Now()
+			change := &weirv1.ChangeShardsRequest{Group: "g", Add: []string{strconv.Itoa(i)}}
+			_, err := weirv1.NewGroupsClient(cluster.Client()).ChangeShards(t.Context(), change)
+			require.NoError(t, err)
+			cluster.Owner("g", strconv.Itoa(i))
+			require.Less(t, time.Since(began), 4*time.Second)
+		}
+	})
+}
+
 func TestHealthReportsAWatermarkThatMovesKeepFromRising(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := shardstest.New(t)

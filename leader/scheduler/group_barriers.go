@@ -20,8 +20,20 @@ const (
 // awaitsBarrier reports whether the group's barrier is collecting arrivals, which a move, a split or a merge would drop.
 // Checkpoints do not count: they can follow each other without a pause, and only the moved shard has to arrive again.
 func (p *planner) awaitsBarrier() bool {
+	b, isRecent := p.recentBarrier()
+	return isRecent && b.GathersAllShards()
+}
+
+// postponesOptimizations also holds while the barrier asks only late shards. A move that is slow to stop could outlast that round, and all
+// shards would wait for it in the next.
+func (p *planner) postponesOptimizations() bool {
+	b, isRecent := p.recentBarrier()
+	return isRecent && (b.GathersAllShards() || b.AsksOnlyLateShards())
+}
+
+func (p *planner) recentBarrier() (fsm.Barrier, bool) {
 	b, open := p.in.View.OpenGroupBarrier(p.group.ID)
-	return open && b.GathersAllShards() && p.nowMS-b.OpenedMS < barrierWaitMS
+	return b, open && p.nowMS-b.OpenedMS < barrierWaitMS
 }
 
 // wouldProlongBarrier reports whether the barrier would have to wait for a new shard, if that were placed; see fsm/group_latecomers.go.
@@ -90,7 +102,8 @@ func (p *planner) awaitsWatermark(row fsm.Dispatcher) bool {
 	}
 	if p.holdsNewcomers == nil {
 		usesWatermark := p.group.Watermark.TS > 0 || (p.in.ReportsNumbers != nil && p.in.ReportsNumbers(p.group.ID))
-		p.holdsNewcomers = new(usesWatermark && p.isWaveUnderWay())
+		isInVain := p.in.WatermarkIsStuck != nil && p.in.WatermarkIsStuck(p.group.ID)
+		p.holdsNewcomers = new(usesWatermark && !isInVain && p.isWaveUnderWay())
 	}
 	return *p.holdsNewcomers
 }

@@ -46,6 +46,8 @@ type Input struct {
 	InLongWrite func(fsm.Dispatcher) bool
 	// ReportsNumbers, if set, says whether a group's shards report numbers, although its watermark may not have risen yet.
 	ReportsNumbers func(fsm.ChangefeedID) bool
+	// WatermarkIsStuck, if set, says whether a group's watermark would not rise even if no further shard started.
+	WatermarkIsStuck func(fsm.ChangefeedID) bool
 	// Averages provides the long-term rates that decide splits and merges. Nil selects Loads.
 	Averages Rates
 	// ShardAverages provides the long-term rates by which groups are resized automatically. Nil disables that. A rate that is not known

@@ -41,7 +41,7 @@ func (p *planner) plan() {
 	}
 	p.supplyActor()
 	p.evacuate()
-	if p.ops.reshards == 0 && !p.awaitsBarrier() { // a split or a merge is about to change the loads
+	if p.ops.reshards == 0 && !p.postponesOptimizations() { // a split or a merge is about to change the loads
 		p.optimize()
 	}
 	if !p.isGroup() {
