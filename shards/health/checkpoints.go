@@ -14,7 +14,7 @@ import (
 const ReasonCheckpointOverdue = "CHECKPOINT_OVERDUE"
 
 // checkpointPatienceMS is how long a checkpoint may take, unless the group's interval is longer.
-const checkpointPatienceMS = 30_000
+const checkpointPatienceMS = briefBarrierMS
 
 // overdueSinceMS returns from when on a running group lacks a checkpoint. It returns false if none is expected.
 func (e *Evaluator) overdueSinceMS() (uint64, bool) {
