@@ -1,6 +1,7 @@
 package programrun
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -59,6 +60,7 @@ func (r *run) sample(ctx context.Context) error {
 	if count := newest[checkpoints]; r.program.Has("checkpoints") && (count != r.checkpoints || len(r.samples) == 0) {
 		r.checkpoints, r.barrierDue[checkpointClient] = count, s.At+time.Second
 	}
+	r.noteQueueing(&s, g.GetBarrier())
 	for _, client := range slices.Sorted(maps.Keys(r.barrierDue)) {
 		s.Waits = append(s.Waits, checker.Wait{Kind: checker.WaitOfBarrier, Of: client, Due: r.barrierDue[client], Hidden: r.canceling})
 	}
@@ -72,6 +74,17 @@ func (r *run) sample(ctx context.Context) error {
 		return err
 	}
 	return replaceFile(r.path(lagsFile), text)
+}
+
+// noteQueueing lets a request's wait begin after that of a checkpoint which was open first. Health reports each of the two by its own age.
+// That is granted once, so a request that never gets its turn still becomes overdue.
+func (r *run) noteQueueing(s *checker.ProgramSample, open *weirv1.GroupBarrier) {
+	switch _, waits := r.barrierDue[requestClient]; {
+	case !waits:
+		r.queuedBehind = ""
+	case open.GetCheckpoint() && cmp.Or(r.queuedBehind, open.GetName()) == open.GetName():
+		r.barrierDue[requestClient], r.queuedBehind = s.At, open.GetName()
+	}
 }
 
 func (w *world) anyTenant(is func(*tenant) bool) bool {

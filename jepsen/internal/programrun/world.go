@@ -24,6 +24,8 @@ type world struct {
 	// barrierDue has the time since which a client of barriers has waited for one to complete.
 	barrierDue map[string]time.Duration
 	endings    []ending
+	// queuedBehind names the checkpoint that the current request for a barrier has had to wait for.
+	queuedBehind string
 	// checkpoints is their number in the store at the last sample.
 	checkpoints int64
 	// actionSince is when a worker with the action had registered, and lost is the span whose commits a failover has lost.
