@@ -20,6 +20,9 @@ const (
 	pollInterval = 500 * time.Millisecond
 	// workTime is how long a batch keeps its transaction open, so that barriers and faults meet open ones.
 	workTime = 40 * time.Millisecond
+	// jobTime is that of each of 8 shards' jobs. Unlike events, periods cannot share a transaction, so all of a second's jobs must fit
+	// into one connection between barriers that follow each other without a pause.
+	jobTime = 10 * time.Millisecond
 )
 
 var errTrouble = errors.New("the harness makes this fail")
@@ -265,7 +268,10 @@ func (o *owner) consume(ctx context.Context) error {
 }
 
 func (o *owner) every(ctx context.Context) error {
-	schedule, takes := shardsql.Schedule{Name: "job", Interval: time.Second, Since: time.Now()}, workTime
+	schedule, takes := shardsql.Schedule{Name: "job", Interval: time.Second, Since: time.Now()}, jobTime
+	if o.has("many") {
+		takes /= 3
+	}
 	if o.has("midnight") {
 		schedule.Interval, takes = 20*time.Second, 1500*time.Millisecond
 	}

@@ -29,6 +29,7 @@ LOOPS = ("poll", "deliver", "consume", "every", "loop")
 KEYS = 24
 POLL_INTERVAL = 0.5
 WORK_TIME = 0.04
+JOB_TIME = 0.01 / 3 if "many" in FEATURES else 0.01
 
 Event = tuple[int, int, int, str]  # its id, number, key and marker
 Step = Callable[..., Coroutine[Any, Any, Any]]
@@ -233,7 +234,7 @@ class Owner:
         ))
 
     async def every(self) -> None:
-        seconds, takes = (20, 1.5) if "midnight" in FEATURES else (1, WORK_TIME)
+        seconds, takes = (20, 1.5) if "midnight" in FEATURES else (1, JOB_TIME)
         interval = timedelta(seconds=seconds * 1.5 if "longer-periods" in FEATURES else seconds)
 
         async def job(tx: Any, period: weir.sql.Period) -> None:
