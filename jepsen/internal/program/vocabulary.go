@@ -70,7 +70,7 @@ var vocabulary = []meaning{
 	{name: "moves", share: 3, least: 4, most: 14, does: "an operator moves a shard each second"},
 	{name: "resize", share: 4, least: 4, most: 16, does: "the count changes every 4 s", excludes: list("named", "every")},
 	{name: "cancels", share: 3, least: 6, most: 16, does: "an operator cancels open barriers", needs: list(hasBarriers + "|checkpoints")},
-	{name: "burst", share: 2, least: 8, most: 12, does: "barriers are requested without a pause", needs: list("requests")},
+	{name: "burst", share: 2, least: 8, most: 12, does: "barriers are requested without a pause, except that jobs get time between actions", needs: list("requests")},
 	{
 		name: "deploy-action", share: 4, least: 6, most: 16, does: "a deploy adds the action, at first to one worker",
 		needs: list(hasBarriers), excludes: list("action"),

@@ -79,8 +79,12 @@ func (r *run) followStream(ctx context.Context) {
 // pauseClient reports whether another barrier is to follow.
 func (r *run) pauseClient(ctx context.Context, pause time.Duration) bool {
 	r.locked(func() {
-		if r.hurry {
-			pause = 5 * time.Millisecond
+		if !r.hurry {
+			return
+		}
+		// Actions without a pause leave the shards no time. A batch of events just grows, but each period needs a transaction.
+		if pause = 5 * time.Millisecond; r.program.Has("every") && r.program.Has("action", "deploy-action") {
+			pause = 400 * time.Millisecond
 		}
 	})
 	sleep.For(ctx, pause-upTo(pause/2))

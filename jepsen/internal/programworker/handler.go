@@ -21,7 +21,7 @@ const (
 	// workTime is how long a batch keeps its transaction open, so that barriers and faults meet open ones.
 	workTime = 40 * time.Millisecond
 	// jobTime is that of each of 8 shards' jobs. Unlike events, periods cannot share a transaction, so all of a second's jobs must fit
-	// into one connection between barriers that follow each other without a pause.
+	// into one connection in the pauses of a burst of barriers.
 	jobTime = 10 * time.Millisecond
 )
 
