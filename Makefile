@@ -108,7 +108,7 @@ compatibility: build ## check the newest release's examples, protobuf API, CLI a
 jepsen: build ## run replication, a shard group and generated programs under faults for a few minutes (as root; ARGS=--help lists the longer runs)
 	go run ./jepsen/cmd/jepsen $(or $(ARGS),run --workload barriers --short --time 45s --seed 1)
 	$(if $(ARGS),,go run ./jepsen/cmd/jepsen shard-fencing --short --seed 1)
-	$(if $(ARGS),,go run ./jepsen/cmd/jepsen shard-faults --short --seed 1)
+	$(if $(ARGS),,go run ./jepsen/cmd/jepsen shard-faults --short --seed 1 --parallel 1)
 
 .PHONY: upgrade
 upgrade: build ## upgrade a working cluster from the newest release, roll back and upgrade again (as root)
