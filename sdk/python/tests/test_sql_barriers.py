@@ -17,7 +17,7 @@ import weir.django
 import weir.sql
 import weir.sqlalchemy
 from weir._shard import ownership_of, participant_of
-from weir._sql import server_run
+from weir._sql import failures, server_run
 from weir._sql.block import Block
 from weir.testing import eventually
 
@@ -274,8 +274,9 @@ def test_once_refuses_arrivals_from_another_run_of_its_server(store, monkeypatch
             once("b", token, run + earlier)
     once("c", 6, earlier)  # this owner has started after the refusal, so that is another database
     monkeypatch.setattr(server_run, "read", lambda _: server_run.ServerRun(run, "a run that has just ended"))
-    with pytest.raises(weir.WeirError, match="during the action"):
+    with pytest.raises(weir.WeirError, match="during the action") as ended:
         once("d", 1, run)
+    assert failures.classify(ended.value) not in failures.TRANSIENT, "a retry would keep the run that has ended"
     assert store.values() == [0, ord("a"), ord("c")]
 
 

@@ -70,4 +70,5 @@ def require(link: Link, run: ServerRun, name: str) -> None:
     """Raises unless the transaction, which has just written the record of that name, belongs to the run."""
     values = {"barrier": link.literal(name), "attempt": -1, "started": link.literal(run.started)}
     if run.id and link.execute(sql.BARRIER_MARK + sql.IN_ANOTHER_RUN, run=_expression(link), **values):
-        raise WeirError("SHARD_DATABASE_WAIT", "the database has restarted or failed over during the action")
+        # This reason is not retried. Only the next attempt of the action reads the run again.
+        raise WeirError("BARRIER_ACTION_FAILED", "the database has restarted or failed over during the action")
