@@ -185,6 +185,25 @@ func TestAShardThatWaitsForTheFirstWatermarkRaisesNoAlarm(t *testing.T) {
 	})
 }
 
+func TestAShardThatIsAddedToAWorkingGroupRaisesNoAlarm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := shardstest.New(t)
+		cluster.CreateGroup("g", "first")
+		cluster.Start(shards.Config{Group: "g"}, func(ctx context.Context, _ *shards.Shard) error {
+			<-ctx.Done()
+			return nil
+		})
+		time.Sleep(10 * time.Second)
+		for i := range 20 {
+			change := &weirv1.ChangeShardsRequest{Group: "g", Add: []string{strconv.Itoa(i)}}
+			_, err := weirv1.NewGroupsClient(cluster.Client()).ChangeShards(t.Context(), change)
+			require.NoError(t, err)
+			require.Empty(t, concernsOf(t, cluster))
+			time.Sleep(70 * time.Millisecond)
+		}
+	})
+}
+
 func TestNewShardsDoNotWaitForAWatermarkThatCannotRise(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := shardstest.New(t)

@@ -313,6 +313,8 @@ func (e *Evaluator) inHandover(row fsm.Dispatcher) bool {
 	switch sinceMS := e.meta.TimeMS - last.EndedMS; {
 	case row.Phase == fsm.Stopping:
 		return row.HasRun && e.meta.TimeMS-row.PhaseMS < handoverMS
+	case last.PlacedAt == 0 && e.joinsRunningShards(row):
+		return e.meta.TimeMS-row.PhaseMS < handoverMS
 	case !last.HasRun || !slices.ContainsFunc(e.workers, func(w *worker) bool { return !w.Silent }):
 		return false
 	case planned(&last):
@@ -320,6 +322,17 @@ func (e *Evaluator) inHandover(row fsm.Dispatcher) bool {
 	default:
 		return last.Failed() && sinceMS < restartMS && e.View.QuickFailures(row) < 2
 	}
+}
+
+// joinsRunningShards reports whether a named shard was added to a group that works. A new group is not healthy before its shards run.
+func (e *Evaluator) joinsRunningShards(row fsm.Dispatcher) bool {
+	t, _ := e.View.Table(row.Table)
+	return e.group.Group.Kind == fsm.GroupNamed && slices.ContainsFunc(e.workers, func(w *worker) bool {
+		for other := range e.View.DispatchersOn(w.Incarnation) {
+			return !w.Silent && other.Phase == fsm.Running && other.PlacedAt < t.CreatedAt
+		}
+		return false
+	})
 }
 
 // isHeldBack reports whether the scheduler may be delaying a new shard, for the watermark or for a barrier.
