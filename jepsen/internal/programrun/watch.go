@@ -56,6 +56,11 @@ func (r *run) sample(ctx context.Context) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.markStarved(s.At)
+	if r.waitsByDesign() { // the periods that end meanwhile need a transaction each
+		for _, t := range r.tenants {
+			t.jobsStarvedUntil = max(t.jobsStarvedUntil, s.At)
+		}
+	}
 	lags := r.addWaitsOfTenants(&s, newest)
 	if count := newest[checkpoints]; r.program.Has("checkpoints") && (count != r.checkpoints || len(r.samples) == 0) {
 		r.checkpoints, r.barrierDue[checkpointClient] = count, s.At+time.Second
