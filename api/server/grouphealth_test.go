@@ -65,8 +65,10 @@ func TestGroupHealth(t *testing.T) {
 		},
 		"many unplaced shards are one concern": func(f *groupFixture) {
 			f.apply(&fsm.ChangeShards{Group: "g", Add: []string{"c", "d", "e"}})
+			f.requireHealth("ok")
+			f.Log.Pass(f.t, 3000)
 			f.requireHealth("degraded SHARD_UNOWNED")
-			f.Log.Pass(f.t, 60_000)
+			f.Log.Pass(f.t, 57_000)
 			require.Contains(f.t, f.requireHealth("degraded SHARD_UNOWNED!").GetConcerns()[0].GetDetail(), "3 of 5; the first is c")
 		},
 		"a lost worker matters only for its shards": func(f *groupFixture) {

@@ -134,6 +134,8 @@ type Evaluator struct {
 	workerOf map[fsm.Incarnation]*worker
 	// measuresLags is set if any worker has a function for the lag.
 	measuresLags bool
+	// hasRoom is set if some worker could take another shard.
+	hasRoom bool
 }
 
 // New reads the group's workers.

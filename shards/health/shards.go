@@ -310,11 +310,12 @@ func (e *Evaluator) inHandover(row fsm.Dispatcher) bool {
 		return e.meta.TimeMS-row.PhaseMS < handoverMS
 	}
 	last := lastRun(e.View, row)
+	isNew := last.PlacedAt == 0 && e.meta.TimeMS-row.PhaseMS < handoverMS
 	switch sinceMS := e.meta.TimeMS - last.EndedMS; {
 	case row.Phase == fsm.Stopping:
 		return row.HasRun && e.meta.TimeMS-row.PhaseMS < handoverMS
-	case last.PlacedAt == 0 && e.joinsRunningShards(row):
-		return e.meta.TimeMS-row.PhaseMS < handoverMS
+	case isNew && e.joinsRunningShards(row):
+		return row.Phase == fsm.Starting || e.hasRoom
 	case !last.HasRun || !slices.ContainsFunc(e.workers, func(w *worker) bool { return !w.Silent }):
 		return false
 	case planned(&last):

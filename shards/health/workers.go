@@ -1,6 +1,8 @@
 package health
 
 import (
+	"slices"
+
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/liveness"
 )
@@ -27,6 +29,7 @@ func (e *Evaluator) readWorkers() {
 		}
 		e.workers = append(e.workers, w)
 		e.workerOf[n.Incarnation] = w
+		e.hasRoom = e.hasRoom || (e.takesShards(w) && e.View.DrainLeft(n) < e.View.Capacity(&n))
 	}
 }
 
@@ -50,17 +53,9 @@ func (e *Evaluator) countWorkers(wanted func(*worker) bool) (count int) {
 	return count
 }
 
-// full reports whether the workers that could take shards have as many as they may.
-func (e *Evaluator) full() bool {
-	takers, withRoom := 0, 0
-	for _, w := range e.workers {
-		if !w.heard() || w.Draining || !w.Labels.Includes(e.group.Placement.Require) {
-			continue
-		}
-		takers++
-		if e.View.DrainLeft(w.Node) < e.View.Capacity(&w.Node) {
-			withRoom++
-		}
-	}
-	return takers > 0 && withRoom == 0
+func (e *Evaluator) takesShards(w *worker) bool {
+	return w.heard() && !w.Draining && w.Labels.Includes(e.group.Placement.Require)
 }
+
+// full reports whether the workers that could take shards have as many as they may.
+func (e *Evaluator) full() bool { return !e.hasRoom && slices.ContainsFunc(e.workers, e.takesShards) }
