@@ -131,11 +131,7 @@ func (e *Evaluator) count() (c census) {
 		}
 		crashes := e.crashes.Of(row, e.heard(row.Incarnation))
 		e.countStrikes(&c, t, row, &crashes)
-		if t.IsParked() {
-			c.anyParked.add(t, row, row.PhaseMS)
-		} else if !working && e.obstructsBarriers(row) {
-			c.obstructing.add(t, row, row.FailedMS)
-		}
+		e.countObstacle(&c, t, row, working)
 		switch {
 		case t.IsParkedOnRequest():
 			c.parkedOnRequest++
@@ -169,6 +165,14 @@ func (e *Evaluator) count() (c census) {
 		c.restarting = c.failedOnce
 	}
 	return c
+}
+
+func (e *Evaluator) countObstacle(c *census, t fsm.Table, row fsm.Dispatcher, working bool) {
+	if t.IsParked() {
+		c.anyParked.add(t, row, row.PhaseMS)
+	} else if !working && e.obstructsBarriers(row) {
+		c.obstructing.add(t, row, row.FailedMS)
+	}
 }
 
 func (c *census) addAwaited(row fsm.Dispatcher) {
