@@ -277,17 +277,19 @@ func TestTenantsThatAreSlowInsideTransactionsLeaveHalfOfThePool(t *testing.T) {
 			return async(func() error { return shardsql.Do(t.Context(), db, owned[0], fn) }),
 				async(func() error { return shardsql.Do(t.Context(), db, owned[1], fn) })
 		}
-		first, second := both(func(context.Context, *sql.Tx) error {
-			time.Sleep(1100 * time.Millisecond)
-			return errWebhook
-		})
-		require.ErrorIs(t, errors.Join(<-first, <-second), errWebhook)
+		for range 4 { // each then waits 16 s for a turn
+			first, second := both(func(context.Context, *sql.Tx) error {
+				time.Sleep(1100 * time.Millisecond)
+				return errWebhook
+			})
+			require.ErrorIs(t, errors.Join(<-first, <-second), errWebhook)
+		}
 		hang := func(context.Context, *sql.Tx) error {
 			entered <- struct{}{}
 			<-proceed
 			return nil
 		}
-		first, second = both(hang)
+		first, second := both(hang)
 		<-entered
 		r.awaitHealth("its transactions have been slow")
 		require.Empty(t, entered)

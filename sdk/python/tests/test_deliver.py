@@ -221,6 +221,7 @@ def test_eight_hanging_webhooks_hold_up_nobody_else(postgres, weir_cluster, styl
 def test_tenants_that_are_slow_inside_transactions_leave_half_of_the_pool(postgres, monkeypatch):
     monkeypatch.setattr("weir._sql.slow.SLOW_AFTER", 0.1)
     monkeypatch.setattr("weir._sql.slow.STALL_AFTER", 0.0)
+    monkeypatch.setattr(slow.Work, "waits_until", lambda _: float("inf"))  # as after many slow batches
     db, entered, proceed = weir.sql.Database(postgres.connect, 2), [], threading.Event()
     shards = [postgres.shard(1, name, 0) for name in ("a", "b", "good")]
 
@@ -288,6 +289,8 @@ def test_two_thousand_idle_tenants_look_once_and_are_woken(postgres):
 
     async def main():
         loops = [asyncio.create_task(db.deliver(shard, take, take, take, 60, wake_on=waker)) for shard in shards]
+        while len(takes) < 2000:  # a signal before a shard's first look would cause no second one
+            await asyncio.sleep(0.01)
         await asyncio.sleep(1)
         waker.wake(weir.key_hash("t7"))
         while len(takes) <= 2000:
