@@ -56,6 +56,8 @@ type Wait struct {
 	Due time.Duration `json:"due"`
 	// Healthy marks the work of a shard that has no trouble of its own.
 	Healthy bool `json:"healthy,omitempty"`
+	// StarvedUntil ends the last time in which the work could get no connection, by a limit that Weir states. Its wait counts from then.
+	StarvedUntil time.Duration `json:"starved_until,omitempty"`
 	// Hidden marks a wait that health need not report: an operator has asked for it, or the program has given Weir no means to see it.
 	Hidden bool `json:"hidden,omitempty"`
 }
@@ -83,7 +85,7 @@ func Isolation(samples []ProgramSample) []Finding {
 		}
 		fair[i] = fair[i-1] + step
 		for _, w := range s.Waits {
-			due := slices.IndexFunc(samples[:i+1], func(s ProgramSample) bool { return s.At >= w.Due })
+			due := slices.IndexFunc(samples[:i+1], func(s ProgramSample) bool { return s.At >= max(w.Due, w.StarvedUntil) })
 			if !w.Healthy || due < 0 {
 				continue
 			}

@@ -12,10 +12,12 @@ import (
 
 // No default can tell beforehand that a transaction will hang, or will be its loop's first slow one. If such transactions hold all of a
 // worker's pool, its other tenants wait, and if they are jobs and hold half of it, so do its other jobs. docs/internals/availability.md
-// states that limit. Transactions that follow a slow one count for no more than the half of the pool that Weir gives them.
+// states that limit. Transactions that follow a slow one count for no more than the half of the pool that Weir gives them,
+// and so do the long jobs of a midnight.
 //
-// The program itself says when the limit is reached. A troubled transaction has a file holds-WORKER-SOURCE-KEY-first, or -again if it
-// follows a slow one, whose time of modification is when it ends. A handler writes its worker's name into owner-KEY when it starts.
+// The program itself says when the limit is reached. A troubled transaction has a file holds-WORKER-SOURCE-KEY-first, -again if it
+// follows a slow one, or -long for such a job. Its time of modification is when the transaction ends. A handler writes its worker's name
+// into owner-KEY when it starts.
 
 const (
 	// afterFullPool is the time in which the queue for a pool has to drain.
@@ -35,9 +37,9 @@ func (r *run) markStarved(now time.Duration) {
 		if !r.workers.isPython(p) {
 			usable -= size / 8 // Go keeps these for claims
 		}
-		first, again, firstJobs := r.holdersAt(p.Name)
-		isFull := first+min(again, size/2) >= usable
-		if !isFull && firstJobs < size/2 {
+		h := r.holdersAt(p.Name)
+		isFull := h.first+min(h.again, size/2)+min(h.longJobs, max(0, size/2-h.firstJobs)) >= usable
+		if !isFull && h.firstJobs < size/2 {
 			continue
 		}
 		for key, t := range r.tenants {
@@ -52,20 +54,25 @@ func (r *run) markStarved(now time.Duration) {
 	}
 }
 
-func (r *run) holdersAt(worker string) (first, again, firstJobs int) {
+// holders counts a worker's transactions that keep their connections. first includes firstJobs.
+type holders struct{ first, firstJobs, again, longJobs int }
+
+func (r *run) holdersAt(worker string) (h holders) {
 	files, _ := filepath.Glob(r.path("holds-" + worker + "-*")) // the pattern is valid
 	for _, file := range files {
 		switch info, err := os.Stat(file); {
 		case err != nil || time.Since(info.ModTime()) > 0:
 		case strings.HasSuffix(file, "-again"):
-			again++
+			h.again++
+		case strings.HasSuffix(file, "-long"):
+			h.longJobs++
 		case strings.Contains(info.Name(), "-"+checker.PeriodSource+"-"):
-			first, firstJobs = first+1, firstJobs+1
+			h.first, h.firstJobs = h.first+1, h.firstJobs+1
 		default:
-			first++
+			h.first++
 		}
 	}
-	return first, again, firstJobs
+	return h
 }
 
 func (t *tenant) isStarved(w checker.Wait, now time.Duration) bool {

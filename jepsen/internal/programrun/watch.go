@@ -117,6 +117,7 @@ func (r *run) addWaitsOfTenants(s *checker.ProgramSample, newest map[work]int64)
 		}
 		for _, w := range waits {
 			w.Healthy = !t.unhealthy && !t.isStarved(w, s.At)
+			w.StarvedUntil = t.starvedUntil
 			w.Hidden = t.parked || (t.unwatched && w.Kind == checker.WaitOfEvent)
 			s.Waits = append(s.Waits, w)
 			if w.Kind == checker.WaitOfEvent {

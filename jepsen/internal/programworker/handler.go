@@ -285,6 +285,9 @@ func (o *owner) every(ctx context.Context) error {
 		if err := execute(ctx, tx, "INSERT INTO handled VALUES ('every', %d, %d, %d)", o.first, p.End.UnixMilli(), p.Start.UnixMilli()); err != nil {
 			return err
 		}
+		if o.has("midnight") {
+			o.hold("every", "long", takes)
+		}
 		return o.work(ctx, tx, "every", takes)
 	}, o.options...)
 }

@@ -240,6 +240,8 @@ class Owner:
         async def job(tx: Any, period: weir.sql.Period) -> None:
             start, end = (round(at.timestamp() * 1000) for at in (period.start, period.end))
             await result(tx.execute(f"INSERT INTO handled VALUES ('every', {self.shard.name}, {end}, {start})"))
+            if "midnight" in FEATURES:
+                self.hold("every", "long", takes)
             await self.work(tx, "every", takes)
 
         def uneven(start: datetime) -> datetime:
