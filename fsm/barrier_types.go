@@ -113,8 +113,8 @@ type BarrierReport struct {
 	Earlier Position
 	// Spec is set for a changefeed's BarrierReportWaiting.
 	Spec BarrierSpec
-	// Name is set for BarrierReportFound, which has one pair; answerFound explains its key. Values has the value of each pair, for the
-	// BarrierReportWaiting of shards.
+	// Name is set for BarrierReportFound, which has one pair; answerFound explains its key. For the BarrierReportWaiting of shards, it
+	// is that of a barrier in the stream at which one of them stands, if any, and Values has the value of each pair.
 	Name   string
 	Values []string
 	// ServerRuns is empty, or has [Arrival.ServerRuns] for each pair. It needs [Level9].

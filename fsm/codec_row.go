@@ -225,7 +225,7 @@ func (b *Barrier) code(c *wire.Coder) {
 		c.Uint64(&b.Round.First)
 		wire.Slice(c, &b.Round.Late, wire.Uint[DispatcherID])
 		c.Uint64(&b.Round.EndMS)
-	})
+	}, func(c *wire.Coder) { c.Bool(&b.DelaysMarker) })
 }
 
 func (r *Request) code(c *wire.Coder) {

@@ -182,6 +182,7 @@ func (s *State) recordShardReport(group Changefeed, row Dispatcher, r *BarrierRe
 			ServerRuns: serverRuns,
 		})
 	}
+	s.noteDelayedMarker(&b, r)
 	row.Position, row.Waits = b.Key.Before(), true
 	s.setDispatcher(row)
 	s.limitArrivals(b, max(len(value), len(serverRuns)), x)

@@ -186,7 +186,7 @@ func (m *RequestBarrier) apply(s *State, x entryContext) Verdict {
 }
 
 func (s *State) openRequested(group Changefeed, b Barrier, timeoutMS uint64, x entryContext) Verdict {
-	other, isOpen := s.OpenGroupBarrier(group.ID)
+	other, isOpen := s.BarrierInTheWay(&group)
 	if isOpen && !s.yieldsToRequests(&other) {
 		return rejected(BarrierOpen, s.barrierFacts(other))
 	}

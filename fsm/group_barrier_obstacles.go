@@ -60,7 +60,7 @@ func (d *data) RequestObstacle(group *Changefeed) Verdict {
 }
 
 func (d *data) requestObstacle(group *Changefeed, kind *Barrier) Verdict {
-	if b, open := d.OpenGroupBarrier(group.ID); open {
+	if b, found := d.BarrierInTheWay(group); found {
 		return rejected(BarrierOpen, d.barrierFacts(b))
 	}
 	return d.obstacleOrOutage(group, kind)

@@ -16,7 +16,7 @@ import (
 //
 // A group has one barrier open at a time, so requests and the interval's checkpoints take turns. A checkpoint that is due opens in the
 // command that completes another barrier. In return, the leader leaves a gap after each of the interval's checkpoints, and a request
-// replaces one at which no shard has arrived yet.
+// replaces one at which no shard has arrived yet. A barrier in the stream that has waited for a request goes before both (group_markers.go).
 
 const (
 	// MinCheckpointEveryMS is a group's shortest interval.

@@ -67,6 +67,27 @@ func (d *data) answerFound(group *Changefeed, finder Dispatcher, r *checkedRepor
 	}
 }
 
+// MarkerTurnMS is how long after a client's barrier only a marker that it has delayed may open one. A worker repeats its report each second.
+const MarkerTurnMS = 1_500
+
+// noteDelayedMarker reserves the next turn for a marker at which an arriving shard stands. That shard cannot continue, and a client that
+// requests one barrier after another is quicker than its worker. The interval's checkpoints leave a gap instead.
+func (s *State) noteDelayedMarker(b *Barrier, arrival *BarrierReport) {
+	isClients := b.Requested() && !b.OfInterval()
+	if isNews := arrival.Name != "" && !b.DelaysMarker; isNews && isClients && s.givesMarkersATurn() {
+		b.DelaysMarker = true
+		s.setBarrier(*b)
+	}
+}
+
+// BarrierInTheWay returns the barrier that keeps a request or the interval from opening another. That is the open one, or the last if
+// it is a marker's turn.
+func (d *data) BarrierInTheWay(group *Changefeed) (Barrier, bool) {
+	b, found := d.GroupBarrier(group.BarrierKey(group.Chain.TS))
+	isMarkersTurn := b.DelaysMarker && d.meta.TimeMS < b.EndedMS+MarkerTurnMS
+	return b, found && (b.Status != BarrierEnded || isMarkersTurn)
+}
+
 // stoppingBarrierNamed ignores checkpoints. The shards have not met at one, so its name says nothing about a marker.
 func (d *data) stoppingBarrierNamed(group *Changefeed, name string) (Barrier, bool) {
 	for b := range d.GroupBarriers(group) {

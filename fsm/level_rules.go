@@ -159,5 +159,8 @@ func (d *data) comparesServerRuns() bool { return d.atRecordedLevel(Level9) }
 // Before, a barrier waited for each named shard that was added while it was open, so a steady flow of them prevented it.
 func (d *data) exemptsLatecomers() bool { return d.atRecordedLevel(Level9) }
 
+// Before, requests without a pause could keep a barrier in the stream from ever opening.
+func (d *data) givesMarkersATurn() bool { return d.atRecordedLevel(Level9) }
+
 // Before, the shards at a requested barrier waited for a late one until the deadline.
 func (d *data) collectsInRounds() bool { return d.atRecordedLevel(Level9) }

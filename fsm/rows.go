@@ -338,6 +338,8 @@ type Barrier struct {
 	// ExemptsLatecomers is set in a group of named shards; see group_latecomers.go.
 	ExemptsLatecomers bool
 	Round             Round
+	// DelaysMarker means that a shard has arrived from a barrier in its stream, whose turn is next. It is false below level 9.
+	DelaysMarker bool
 }
 
 // Request is a verdict that is retained to deduplicate retries.

@@ -286,6 +286,40 @@ func startStreams(cluster *shardstest.Cluster, config shards.Config, read func(c
 	}
 }
 
+// A client learns of a barrier's end before the workers can report their marker again.
+func TestRequestsWithoutAPauseLeaveAMarkerItsTurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster, c := shardstest.New(t), newCounters()
+		config := c.config(actionOf(300 * time.Millisecond))
+		config.OnCheckpoint, config.CheckpointEvery = (&committer{}).config(actionOf(1200*time.Millisecond)).OnCheckpoint, time.Second
+		var reachesMarker atomic.Bool
+		var passed atomic.Int32
+		startPair(cluster, config, func(ctx context.Context, s *shards.Shard) error {
+			for !reachesMarker.Load() && actionOf(50*time.Millisecond)(ctx, s) == nil {
+				select {
+				case name := <-s.Barriers():
+					assert.NoError(t, s.Arrive(ctx, name, nil))
+				default:
+				}
+			}
+			if s.Arrive(ctx, "marker", nil) == nil {
+				passed.Add(1)
+			}
+			<-ctx.Done()
+			return nil
+		})
+		for i := 0; passed.Load() == 0; i++ {
+			require.Less(t, i, 6, "requests have completed while the shards waited at the marker")
+			reachesMarker.Store(i >= 2)
+			if _, err := requestBarrier(t, cluster, strconv.Itoa(i))(); err != nil {
+				require.ErrorContains(t, err, "has barrier marker open")
+				time.Sleep(time.Second)
+			}
+		}
+		require.EqualValues(t, 4, passed.Load())
+	})
+}
+
 func TestShardsMeetAtBarriersInTheirStreams(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster, c := shardstest.New(t), newCounters()

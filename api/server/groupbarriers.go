@@ -25,11 +25,12 @@ func (s *Server) RequestBarrier(ctx context.Context, req *weirv1.RequestBarrierR
 // turnWaitMS is how long a request waits for one of the interval's checkpoints, if the caller's deadline allows.
 const turnWaitMS = 30_000
 
-// awaitTurn holds a request back while one of the interval's checkpoints is open, since a client cannot aim at the gaps between those.
-// It is best effort: the proposal that follows meets any error again.
+// awaitTurn holds a request back while one of the interval's checkpoints is open, since a client cannot aim at the gaps between those,
+// and while a barrier in the stream is about to open. It is best effort: the proposal that follows meets any error again.
 func (s *Server) awaitTurn(ctx context.Context, req *weirv1.RequestBarrierRequest) {
 	hasTurn := func(view *fsm.View, group *fsm.Changefeed) bool {
-		if b, _ := view.OpenGroupBarrier(group.ID); !b.OfInterval() {
+		other, found := view.BarrierInTheWay(group)
+		if endsByItself := other.OfInterval() || other.Status == fsm.BarrierEnded; !found || !endsByItself {
 			return true
 		}
 		b, _ := view.GroupBarrierNamed(group, req.GetName())

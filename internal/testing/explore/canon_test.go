@@ -85,6 +85,7 @@ func TestEveryFieldOfEveryRowIsDecidedOn(t *testing.T) {
 			"StuckAt": taken, "Notes": shown, "Seq": number, "Name": follows, "By": shown, "BegunAt": when, "GrantedMS": when, "EndedMS": when,
 			"Arrived": follows, "Canceling": taken, "Repeated": follows, "Token": number, "Watermark": shown, "Cancellation": shown,
 			"Checkpoint": constant, "StoredBytes": "far below its limit in every world", "ExemptsLatecomers": constant, "Round": when,
+			"DelaysMarker": taken,
 		}},
 	} {
 		typ := reflect.TypeOf(c.row)

@@ -89,6 +89,7 @@ func (c *canon) groupBarriers(sh *shape) {
 	for i := range sh.groupBarriers {
 		b := &sh.groupBarriers[i]
 		c.num(int(b.Result))
+		c.bool(b.DelaysMarker)
 		if b.Status == fsm.BarrierEnded {
 			continue
 		}

@@ -298,6 +298,9 @@ func (s *Shard) arriveAt(ctx context.Context, name string, value ValueFunc) erro
 		case m.isOpen() && m.Name == name && !m.Checkpoint:
 			return s.meet(ctx, m, value)
 		case s.isAskedBy(m):
+			if isInStream {
+				s.arrival.barriers.noteDelayed(m, name)
+			}
 			if err := ignoreCancellation(s.meet(ctx, m, value)); err != nil {
 				return err
 			}

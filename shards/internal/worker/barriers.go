@@ -49,6 +49,7 @@ type meeting struct {
 	uncounted  int           // waiters whose arrival the leader has not confirmed
 	reportAt   time.Duration // when the waiters are next reported
 	permission uint64        // of the latest write order
+	delayed    string        // a barrier in the stream, from which a shard has come to this one
 	// written is the report of a successful action.
 	written *fsm.BarrierReport
 }
@@ -235,6 +236,13 @@ func (b *barriers) end(m *meeting, canceled bool) {
 	}
 }
 
+// noteDelayed asks for the next turn for a barrier in the stream. It takes the incarnation's lock.
+func (b *barriers) noteDelayed(m *meeting, name string) {
+	b.inc.Lock()
+	defer b.inc.Unlock()
+	m.delayed = name
+}
+
 // addWaiter takes the incarnation's lock.
 func (b *barriers) addWaiter(m *meeting, s *Shard, value string) *waiter {
 	w := &waiter{value: value, serverRuns: s.serverRuns.joined(), orders: make(chan *fsm.BarrierOrder, 1)}
@@ -376,7 +384,7 @@ func (m *meeting) report() fsm.BarrierReport {
 	if m.written != nil {
 		return *m.written
 	}
-	r := fsm.BarrierReport{Key: m.Key, What: fsm.BarrierReportWaiting}
+	r := fsm.BarrierReport{Key: m.Key, What: fsm.BarrierReportWaiting, Name: m.delayed}
 	bytes := 0
 	for pair, w := range m.waiters {
 		if !w.counted || m.uncounted == 0 {

@@ -239,7 +239,8 @@ class Participant:
         with self._ending_turn():
             if name in self._received:
                 return (yield from self._arrive_at_checkpoint(name, value_of))
-            if name in self.barriers.requested:
+            is_in_stream = name not in self.barriers.requested
+            if not is_in_stream:
                 is_committed = None
             elif self._ownership.tenure.has_action and not is_committed:
                 raise WeirError(
@@ -252,6 +253,8 @@ class Participant:
                 if meeting.is_open and meeting.name == name and not meeting.is_checkpoint:
                     return (yield from self._meet(meeting, value_of))
                 if self.is_asked_by(meeting):
+                    if is_in_stream:  # the report of this arrival asks for the next turn
+                        meeting.delayed = name
                     with suppress(BarrierCanceled):
                         yield from self._meet(meeting, value_of)
                 elif (yield from self._seek(name, meeting, is_committed)):

@@ -43,6 +43,7 @@ class Meeting:
         self.server_runs: dict[Pair, str] = {}  # of the same shards
         self.uncounted: set[Pair] = set()  # those whose arrival the leader has not confirmed
         self.report_at = 0.0
+        self.delayed = ""  # a barrier in the stream, from which a shard has come to this one
         self.write: pb.BarrierOrder | None = None  # the latest permission to run the action
         self.written: pb.BarrierReport | None = None
 
@@ -55,7 +56,7 @@ class Meeting:
         """Returns the action's outcome, or else the new arrivals. Without any, it repeats one to get a response."""
         if self.written:
             return self.written
-        report, size = pb.BarrierReport(key=self.key, what=pb.BARRIER_SAID_WAITING), 0
+        report, size = pb.BarrierReport(key=self.key, what=pb.BARRIER_SAID_WAITING, name=self.delayed), 0
         for pair in list(self.uncounted)[:MAX_ARRIVALS] or [next(iter(self.values))]:
             report.pairs.append(_message(pair))
             report.values.append(self.values[pair])
