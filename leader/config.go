@@ -113,6 +113,8 @@ const (
 	perProposal = 256
 	// A round in which backlogStarts placements begin is likely to have left more.
 	backlogStarts = 128
+	// followFor is how long reports start further rounds after such a round, or one with moves.
+	followFor = time.Second
 	// maxPlanRest and maxExpiryRest limit how much later the scheduler and expiries react in a large fleet; see scanLimiter.
 	maxPlanRest   = 2 * time.Second
 	maxExpiryRest = 500 * time.Millisecond
@@ -141,7 +143,7 @@ const (
 	// maxSetVersions limits a node's setHistory per changefeed. maxAdditions is the size at which the history is pruned.
 	maxSetVersions = 64
 	maxAdditions   = 1 << 12
-	// drainsEvery is how often drains are checked for completion.
+	// drainsEvery is how often drains are checked for completion, besides after a heartbeat that shows one.
 	drainsEvery = 500 * time.Millisecond
 	// rateWindow is the window over which row rates are measured. A rate is not shown after rateStale without progress. Once
 	// a node has sent heartbeats for rateKnown, its dispatchers without progress count as idle.

@@ -10,7 +10,7 @@ import (
 // dispatchers and has applied all its orders.
 func (r *leaderTerm) drainLoop(ctx context.Context) error {
 	var scans scanLimiter
-	return r.every(ctx, drainsEvery, func(ctx context.Context) error {
+	return r.everyOrWhen(ctx, drainsEvery, r.drainDue, func(ctx context.Context) error {
 		view := r.fresh()
 		if !r.owns(view) || !scans.begin(r.cfg.Clock, view, maxPlanRest) {
 			return nil

@@ -8,52 +8,6 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// earlyPlansPerTick limits the plans that one group may request ahead of the scheduler's period. Each group has its own count, so
-// that one whose shards keep failing does not delay the handoffs of the others.
-const earlyPlansPerTick = 3
-
-// earlyPlans is the state of planForNewShards.
-type earlyPlans struct {
-	// created and ended are the state's counters, which advance when a dispatcher is created or loses its placement.
-	created fsm.DispatcherID
-	ended   uint64
-	// counts holds the number of plans that each group has requested while the log time was timeMS.
-	counts map[fsm.ChangefeedID]int
-	timeMS uint64
-}
-
-// planForNewShards wakes the scheduler when a shard may have become absent. Starting a shard takes only a few milliseconds, so
-// waiting for the scheduler's period would be most of a handoff.
-func (r *leaderTerm) planForNewShards(view *fsm.View) {
-	meta, early := view.Meta(), &r.earlyPlans
-	if early.created == meta.LastDispatcher && early.ended == meta.LastRecord {
-		return
-	}
-	if early.timeMS != meta.TimeMS || early.counts == nil {
-		early.timeMS, early.counts = meta.TimeMS, make(map[fsm.ChangefeedID]int)
-	}
-	for group := range view.Groups() {
-		changed := early.created != meta.LastDispatcher || endedAfter(view, group.ID, early.ended)
-		if !changed || group.Status != fsm.ChangefeedRunning || early.counts[group.ID] == earlyPlansPerTick {
-			continue
-		}
-		for range view.AbsentDispatchers(group.ID) {
-			early.counts[group.ID]++
-			r.requestPlan()
-			break
-		}
-	}
-	early.created, early.ended = meta.LastDispatcher, meta.LastRecord
-}
-
-// endedAfter reports whether a placement of the group has ended after the record with a sequence number.
-func endedAfter(view *fsm.View, group fsm.ChangefeedID, seq uint64) bool {
-	for record := range view.RecentPlacementsOf(group) {
-		return record.Seq > seq
-	}
-	return false
-}
-
 const (
 	// workerMemoryMS is how long a group's worker stays in the list of nodes after its incarnation has ended.
 	workerMemoryMS     = 600_000

@@ -37,6 +37,30 @@ func TestShardsAreHandedOverBeforeTheSchedulersNextPeriod(t *testing.T) {
 	})
 }
 
+func TestADrainOrAResizeDoesNotWaitForTheSchedulersPeriods(t *testing.T) {
+	inBubble(t, func(h *harness) {
+		h.createGroup(120)
+		var workers []*fakeNode
+		for _, name := range []string{"a", "b"} {
+			workers = append(workers, h.registerAs(fsm.RegisterNode{Node: fsm.WorkerName("g", name), Group: "g", Resizable: true}))
+			workers[len(workers)-1].works = true
+			workers[len(workers)-1].open()
+		}
+		h.pass(5*planEvery + planEvery/8)
+		require.InDelta(t, 60, workers[1].holds(), 6, "its heartbeat has spared it the 2 s of a probe")
+
+		require.True(t, h.log.Do(&fsm.StartDrain{Node: "g/a"}).OK())
+		h.pass(planEvery / 4)
+		require.Equal(t, 120, workers[1].holds(), "after five rounds of moves")
+		h.pass(h.timing.Heartbeat)
+		require.NotZero(t, workers[0].row().DrainedAt)
+
+		require.True(t, h.log.Do(&fsm.ResizeGroup{Name: "g", Count: 240}).OK())
+		h.pass(planEvery / 4)
+		require.Equal(t, 240, workers[1].holds())
+	})
+}
+
 func TestAWorkersSchemesKeepNoChangefeedFromOtherNodes(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		h.createGroup(1)

@@ -71,6 +71,7 @@ type fakeNode struct {
 	set          map[session.Pair]bool
 	index        uint64 // of the newest orders
 	acked        uint64
+	works        bool
 	noHeartbeats bool
 	ignoreOrders bool // orders have no effect
 	startsHang   bool // start orders get no report
@@ -188,7 +189,7 @@ func (n *fakeNode) heartbeat() (session.Heartbeat, bool) {
 	return session.Heartbeat{
 		Seq: n.seq, GateOpen: n.acked > 0 && !n.gateClosed, NewestAck: n.acked, OrdersIndex: n.index, SetHash: sum,
 		Dispatchers: uint32(len(n.set)), HighestGeneration: n.claims, Progress: slices.Clone(n.progress),
-		OrdersTerm: n.h.leads.Load(), Crews: n.runningSets(),
+		OrdersTerm: n.h.leads.Load(), Crews: n.runningSets(), Works: n.works && len(n.set) > 0,
 	}, true
 }
 

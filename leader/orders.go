@@ -91,8 +91,7 @@ func (r *leaderTerm) reconcile(now clock.Reading) (outstanding bool, _ error) {
 	case term < r.term:
 		return false, errors.New("the view is older than the term; it must contain the term's first entry")
 	}
-	r.planForNewShards(view)
-	r.planForStartedChangefeeds(view)
+	r.planForChanges(view)
 	for _, c := range peers {
 		k := c.connected()
 		node, ok := view.NodeOf(c.inc)

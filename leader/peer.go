@@ -23,6 +23,7 @@ type peer struct {
 	leaving      atomic.Bool                     // the node has reported that it is shutting down
 	firstChecked atomic.Bool                     // its first checks have been started
 	isWorker     atomic.Bool                     // known from its first heartbeat on
+	works        atomic.Bool                     // as in its latest heartbeat
 	lease        atomic.Int64                    // a time.Duration, likewise
 	handover     handover
 	traffic      atomic.Pointer[session.Traffic]
@@ -138,13 +139,16 @@ func (c *peer) acknowledge(a fence.Ack, index uint64, captured clock.Reading, fl
 	return true
 }
 
-func (c *peer) recordHeartbeat(hb *session.Heartbeat, at clock.Reading, setEqual, empty bool) {
+// recordHeartbeat reports whether the scheduler may now give the node more work.
+func (c *peer) recordHeartbeat(hb *session.Heartbeat, at clock.Reading, setEqual, empty bool) (isMoreTrusted bool) {
 	sets := hb.Crews
 	if !slices.IsSortedFunc(sets, compareRunningSets) {
 		sets = slices.SortedFunc(slices.Values(sets), compareRunningSets)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	worked := c.works.Swap(hb.Works)
+	isMoreTrusted = !c.heard || (hb.Works && !worked)
 	if !c.heard {
 		c.firstHeardAt = at
 		c.rates.since = at
@@ -155,6 +159,7 @@ func (c *peer) recordHeartbeat(hb *session.Heartbeat, at clock.Reading, setEqual
 	c.heard, c.heardAt = true, at
 	c.gateOpen, c.gateReason, c.setEqual = hb.GateOpen, hb.GateReason, setEqual
 	c.runningSets, c.dispatchers, c.empty = sets, hb.Dispatchers, empty
+	return isMoreTrusted
 }
 
 func compareRunningSets(a, b session.RunningSet) int { return cmp.Compare(a.Changefeed, b.Changefeed) }

@@ -11,18 +11,18 @@ import (
 	"github.com/weir-project/weir/leader/scheduler"
 )
 
-// The scheduler is a pure function of the state and of the leader's measurements. This file calls it once per planEvery, and
-// proposes the commands that it returns. Apply may reject one, and the scheduler would then return the same command in every
-// round. The leader therefore remembers each rejection, and has the scheduler skip its subject for a while.
+// The scheduler is a pure function of the state and of the leader's measurements. This file calls it once per planEvery and
+// after changes (replan.go), and proposes the commands that it returns. Apply may reject one, and the scheduler would then return the
+// same command in every round. The leader therefore remembers each rejection, and has the scheduler skip its subject for a while.
 
 // planning is the state kept between scheduler rounds.
 type planning struct {
 	next     scheduler.Cursor
 	rejected map[subject]rejection
 	scans    scanLimiter
-	// placedAt is when a round has last placed a backlog.
-	placedAt clock.Reading
-	averages *averages // nil while nothing is split or merged by load
+	// followedAt is when a round may last have left work over; see followPlan.
+	followedAt clock.Reading
+	averages   *averages // nil while nothing is split or merged by load
 }
 
 // subject is the target of a scheduler command. Exactly one field is set.
@@ -117,28 +117,6 @@ func (r *leaderTerm) scheduleLoop(ctx context.Context) error {
 	return r.everyOrWhen(ctx, planEvery, r.planDue, r.plan)
 }
 
-// requestPlan starts a round now, even if the scheduler is resting.
-func (r *leaderTerm) requestPlan() {
-	r.planRequested.Store(true)
-	signal(r.planDue)
-}
-
-// planForStartedChangefeeds wakes the scheduler when a changefeed has been created or resumed, because its period would be a large
-// part of the time until the first row.
-func (r *leaderTerm) planForStartedChangefeeds(view *fsm.View) {
-	diff := fsm.Diff{Before: r.reconciled, After: view}
-	r.reconciled = view
-	if diff.Before == nil {
-		return
-	}
-	for feed := range diff.Changefeeds() {
-		if feed.Exists && feed.After.Status == fsm.ChangefeedRunning && feed.After.StatusAt != feed.Before.StatusAt {
-			r.requestPlan()
-			return
-		}
-	}
-}
-
 func (r *leaderTerm) plan(ctx context.Context) error {
 	requested := r.planRequested.Swap(false)
 	view := r.fresh()
@@ -166,7 +144,7 @@ func (r *leaderTerm) plan(ctx context.Context) error {
 			return nil
 		}
 	}
-	r.followBacklog(view, len(plan.Proposals))
+	r.followPlan(view, plan.Proposals)
 	return nil
 }
 
@@ -174,18 +152,6 @@ func (r *leaderTerm) plan(ctx context.Context) error {
 func (r *leaderTerm) yield(ctx context.Context, took time.Duration) {
 	if took > 0 {
 		_ = clock.Sleep(ctx, r.cfg.Timers, min(idleFactor*took, maxPlanRest))
-	}
-}
-
-// followBacklog plans without a pause while there is a backlog to place. A round is limited, and so are the starts in flight on a
-// node. The next round is therefore due at once, and again whenever reports have made room. before is the view of this round.
-func (r *leaderTerm) followBacklog(before *fsm.View, proposals int) {
-	if proposals >= backlogStarts && r.fresh().Meta().LastEpoch-before.Meta().LastEpoch >= backlogStarts {
-		r.planning.placedAt = r.cfg.Clock.Now()
-		r.placingBacklog.Store(true)
-		r.requestPlan()
-	} else if r.placingBacklog.Load() && clock.MaxElapsed(r.planning.placedAt, r.cfg.Clock.Now()) >= planEvery {
-		r.placingBacklog.Store(false)
 	}
 }
 
@@ -227,6 +193,7 @@ func (r *leaderTerm) input(view *fsm.View) scheduler.Input {
 	return scheduler.Input{
 		View: view, Limits: r.cfg.Limits, Usable: r.usable(view), Leaving: r.isHandingOver, Packed: costsSlots,
 		Loads: loads, Speed: loads.speed, InLongWrite: loads.inLongWrite, Outlier: r.outliers.standing, Failing: r.outliers.failing,
+		Works:            r.works,
 		ReportsNumbers:   func(group fsm.ChangefeedID) bool { return r.hearsNumbers(view, group) },
 		WatermarkIsStuck: r.watermarkIsStuck,
 		// A new leader does not know a node's schemes until the node has sent its Hello. The node is not usable before that, so
@@ -237,6 +204,11 @@ func (r *leaderTerm) input(view *fsm.View) scheduler.Input {
 		// empty ones, a dry run proposes no split or merge.
 		Averages: &averages{},
 	}
+}
+
+func (r *leaderTerm) works(inc fsm.Incarnation) bool {
+	c := r.peer(inc)
+	return c != nil && c.works.Load()
 }
 
 // costsSlots reports whether each node of a changefeed needs its own replication slot and decoder at the source.

@@ -147,7 +147,7 @@ func (r *leaderTerm) proposeReports(ctx context.Context, k *nodeSession, view *f
 		}
 	}
 	r.ackReports(k, done, v.Index)
-	if r.placingBacklog.Load() {
+	if r.followsPlan.Load() {
 		r.requestPlan()
 	}
 	r.kick()

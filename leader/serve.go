@@ -130,7 +130,12 @@ func (r *leaderTerm) heartbeat(k *nodeSession, hb *session.Heartbeat) {
 	}
 	k.peer.watchers.Store(hb.Watchers)
 	r.noteReturn(k.peer, &node, hb, at)
-	k.peer.recordHeartbeat(hb, at, setEqual, empty)
+	if isMoreTrusted := k.peer.recordHeartbeat(hb, at, setEqual, empty); isMoreTrusted && node.Group != "" {
+		r.suggestPlan()
+	}
+	if empty && node.DrainedAt == 0 {
+		signal(r.drainDue)
+	}
 	if node.Status == fsm.NodeStatusLive {
 		heard := r.tracker.RecordHeartbeat(fence.Heartbeat{
 			Incarnation: uint64(k.inc), Seq: hb.Seq, Open: hb.GateOpen, Done: hb.OrdersIndex, Due: k.due(), Lease: leaseOf(node),

@@ -25,9 +25,9 @@ type leaderTerm struct {
 	tracker       *fence.Tracker
 	planning      planning       // owned by scheduleLoop
 	earlyPlans    earlyPlans     // owned by reconcileLoop
-	reconciled    *fsm.View      // of the previous round; owned by reconcileLoop
 	kicked        chan struct{}  // wakes reconcileLoop
 	planDue       chan struct{}  // wakes scheduleLoop before its period has passed
+	drainDue      chan struct{}  // likewise for drainLoop
 	served        sync.WaitGroup // sessions
 	view          atomic.Pointer[fsm.View]
 	began         clock.Reading
@@ -43,8 +43,8 @@ type leaderTerm struct {
 	shortestLease atomic.Int64 // a time.Duration; see commitTimeout
 	expiryScans   scanLimiter  // owned by expiryLoop
 	leasesLast    leaseHorizon // owned by expiryLoop
-	// See requestPlan and followBacklog.
-	planRequested, placingBacklog atomic.Bool
+	// See requestPlan and followPlan.
+	planRequested, followsPlan atomic.Bool
 	// quorumInDoubt is set when a tick or a quorum check has failed. It calls for a tick, which either commits or makes the leader
 	// step down.
 	quorumInDoubt atomic.Bool
@@ -77,6 +77,7 @@ func newLeaderTerm(cfg *Config, n *counters, declared *declarations, term uint64
 		checks: newCheckResults(), declarations: declared, logTime: logTime{began: now},
 		listening:     listening{timing: cfg.Timing, observed: now, resumed: now},
 		arrivals:      newArrivals(),
+		drainDue:      make(chan struct{}, 1),
 		cursors:       reportedCursors{pending: make(map[fsm.DispatcherID]fsm.ShardCursors)},
 		previousBegin: n.lastBegin.Swap(cfg.Viewer.View().Meta().BeganAt),
 	}, nil

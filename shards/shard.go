@@ -98,7 +98,7 @@ func (s *Shard) Check() error { return s.state().CheckExclusive() }
 func (s *Shard) Warmed() any { return s.state().Warmed() }
 
 // Ready says that the handler can serve requests now; see Config.ReportsReady. Further calls have no effect.
-func (s *Shard) Ready() { s.state().Ready() }
+func (s *Shard) Ready() { s.state().ReportReady() }
 
 // Remaining returns for how long [Shard.Check] will succeed if the lease is not renewed, or 0 if the ownership has ended.
 func (s *Shard) Remaining() time.Duration { return s.state().Remaining() }

@@ -199,7 +199,7 @@ func TestAResizeCanBeUndoneWhileItsShardsFail(t *testing.T) {
 					})
 					time.Sleep(time.Second)
 					g.BeginResize("g", count)
-					time.Sleep(6 * time.Second)
+					time.Sleep(12 * time.Second) // each of the two steps waits for the other's shards to start
 					g.concerns(1)
 					g.BeginResize("g", 1)
 					time.Sleep(3 * time.Second)

@@ -1273,7 +1273,7 @@ type Policy struct {
 	BalanceOff *bool `protobuf:"varint,22,opt,name=balance_off,json=balanceOff,proto3,oneof" json:"balance_off,omitempty"`
 	// Spread every changefeed over all nodes, although each of its nodes costs the source a replication slot.
 	SpreadChangefeeds *bool `protobuf:"varint,23,opt,name=spread_changefeeds,json=spreadChangefeeds,proto3,oneof" json:"spread_changefeeds,omitempty"`
-	// Maximum number of moves per minute for balance and packing, or 0 for 600.
+	// Maximum number of moves per minute for balance and packing, or 0 for 600. That default does not limit a new worker's first share.
 	MovesPerMinute *uint32 `protobuf:"varint,24,opt,name=moves_per_minute,json=movesPerMinute,proto3,oneof" json:"moves_per_minute,omitempty"`
 	// The load up to which a changefeed stays on one agent of weight 100, or 0 for 5000.
 	PackRowsPerSecond *uint32 `protobuf:"varint,25,opt,name=pack_rows_per_second,json=packRowsPerSecond,proto3,oneof" json:"pack_rows_per_second,omitempty"`

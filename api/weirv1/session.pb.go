@@ -423,7 +423,7 @@ const (
 	ReportAnswer_REPORT_ANSWER_RETRY ReportAnswer = 5
 	// There is no such barrier.
 	ReportAnswer_REPORT_ANSWER_FORGET ReportAnswer = 6
-	// The barrier has not been written, so it cannot be passed.
+	// The barrier has not been written, so it cannot be passed. For FOUND: only a worker with the group's action can ask the store.
 	ReportAnswer_REPORT_ANSWER_UNWRITTEN ReportAnswer = 7
 	// An earlier barrier must end first.
 	ReportAnswer_REPORT_ANSWER_EARLIER_EVENT_OPEN ReportAnswer = 8
@@ -1373,7 +1373,9 @@ type Heartbeat struct {
 	// Set by a worker that serves requests.
 	Traffic *Traffic `protobuf:"bytes,13,opt,name=traffic,proto3" json:"traffic,omitempty"`
 	// Set by a worker.
-	Watchers      *Watchers `protobuf:"bytes,14,opt,name=watchers,proto3" json:"watchers,omitempty"`
+	Watchers *Watchers `protobuf:"bytes,14,opt,name=watchers,proto3" json:"watchers,omitempty"`
+	// One of the worker's current handlers has made progress, or has said that it is ready.
+	Works         bool `protobuf:"varint,15,opt,name=works,proto3" json:"works,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1504,6 +1506,13 @@ func (x *Heartbeat) GetWatchers() *Watchers {
 		return x.Watchers
 	}
 	return nil
+}
+
+func (x *Heartbeat) GetWorks() bool {
+	if x != nil {
+		return x.Works
+	}
+	return false
 }
 
 // Watchers says what can make a worker report a stall, so that a group's health can say what it rests on.
@@ -2018,9 +2027,9 @@ type BarrierReport struct {
 	// For the trigger dispatcher's WAITING, if its source identifies tables by id. They replace the spec's
 	// drop, add and rename.
 	Traces []*TableTrace `protobuf:"bytes,10,rep,name=traces,proto3" json:"traces,omitempty"`
-	// For FOUND: the barrier's name.
+	// For FOUND: the barrier's name. For the WAITING of shards: that of another barrier, which one of them has found in its stream.
 	Name string `protobuf:"bytes,11,opt,name=name,proto3" json:"name,omitempty"`
-	// For the WAITING of shards: the value of each pair, of at most 256 bytes.
+	// For the WAITING of shards: the value of each pair, of at most 4,096 bytes, or 256 below feature level 9.
 	Values []string `protobuf:"bytes,12,rep,name=values,proto3" json:"values,omitempty"`
 	// For the WAITING of shards: nothing, or for each pair the runs of the database servers at which it has claimed, in at most 4,096 bytes.
 	ServerRuns    []string `protobuf:"bytes,13,rep,name=server_runs,json=serverRuns,proto3" json:"server_runs,omitempty"`
@@ -3868,7 +3877,7 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\rchangefeed_id\x18\x01 \x01(\x04R\fchangefeedId\x12\x19\n" +
 	"\bset_hash\x18\x02 \x01(\x06R\asetHash\x12+\n" +
 	"\aminimum\x18\x03 \x01(\v2\x11.weir.v1.PositionR\aminimum\x12\x18\n" +
-	"\aslowest\x18\x04 \x01(\x04R\aslowest\"\xf3\x03\n" +
+	"\aslowest\x18\x04 \x01(\x04R\aslowest\"\x89\x04\n" +
 	"\tHeartbeat\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1b\n" +
 	"\tgate_open\x18\x02 \x01(\bR\bgateOpen\x12\x1f\n" +
@@ -3887,7 +3896,8 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\x05crews\x18\v \x03(\v2\r.weir.v1.CrewR\x05crews\x12\x18\n" +
 	"\aleaving\x18\f \x01(\bR\aleaving\x12*\n" +
 	"\atraffic\x18\r \x01(\v2\x10.weir.v1.TrafficR\atraffic\x12-\n" +
-	"\bwatchers\x18\x0e \x01(\v2\x11.weir.v1.WatchersR\bwatchers\"\x82\x01\n" +
+	"\bwatchers\x18\x0e \x01(\v2\x11.weir.v1.WatchersR\bwatchers\x12\x14\n" +
+	"\x05works\x18\x0f \x01(\bR\x05works\"\x82\x01\n" +
 	"\bWatchers\x12\"\n" +
 	"\ftransactions\x18\x01 \x01(\bR\ftransactions\x120\n" +
 	"\x14progress_deadline_ms\x18\x02 \x01(\x04R\x12progressDeadlineMs\x12 \n" +

@@ -34,6 +34,7 @@ var workloads = []workload{
 	{"failover", weirFailover, etcdFailover},
 	{"exit", weirExit, etcdExit},
 	{"shards", weirShards, etcdShards},
+	{"changes", weirChanges, nil},
 	{"group-barriers", weirGroupBarriers, etcdGroupBarriers},
 	{"many-shards", weirManyShards, nil},
 	{"million-shards", weirMillionShards, nil},

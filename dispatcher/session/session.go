@@ -53,6 +53,8 @@ type Heartbeat struct {
 	Traffic *Traffic
 	// Watchers is nil unless the node is a group's worker.
 	Watchers *Watchers
+	// Works means that one of a worker's current handlers has made progress, or has said that it is ready.
+	Works bool
 }
 
 // Watchers says what can make a worker report a stall, apart from the requests in its [Traffic].

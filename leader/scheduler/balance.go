@@ -20,6 +20,8 @@ const (
 	// idlePartners is how many of the idlest nodes are tried for each busy one. As many are tried among those with a higher
 	// weight, because only they can relieve a node that has a single heavy dispatcher.
 	idlePartners = 3
+	// maxPartners also counts new workers, and the partners of the node's other changefeeds.
+	maxPartners = 4 * idlePartners
 	// urgentFactor is the multiple of the mean above which a node may give work to a node that has yet to restart. Without this
 	// limit, a node that restarts forever would stop all balancing.
 	urgentFactor = 1.75
@@ -37,7 +39,8 @@ type balancer struct {
 	byLoad    []*node // by ascending pressure at the start of the round
 	returns   map[*node]stock
 	// waiting holds the nodes that are needed for a transfer which awaits a check or a probe.
-	waiting map[*node]bool
+	waiting      map[*node]bool
+	hasNewWorker bool
 }
 
 // balance returns the number of dispatchers that it has read.
@@ -54,6 +57,7 @@ func (p *planner) balance() int {
 	p.skipped = 0
 	b.returns = make(map[*node]stock)
 	b.waiting = make(map[*node]bool)
+	b.hasNewWorker = slices.ContainsFunc(p.nodes, p.isNewWorker)
 	// Nodes that cannot be relieved use up the budget. About every other search starts further down, so that they cannot starve
 	// the rest. The time is scrambled because searches may come at regular intervals.
 	skip := 0
@@ -71,7 +75,7 @@ func (p *planner) balance() int {
 
 // mayBalance reports whether balancing may add moves now.
 func (p *planner) mayBalance() bool {
-	return !p.paused && (p.ops.moves < p.in.Limits.BalanceMoves || p.startingGroup())
+	return !p.paused && (p.isGroup() || p.ops.moves < p.in.Limits.BalanceMoves)
 }
 
 func comparePressure(a, b *node) int { return cmp.Compare(a.pressure(), b.pressure()) }
@@ -113,7 +117,7 @@ func (b *balancer) relieve(from *node) {
 	for _, u := range stock.units {
 		for _, pair := range partners[u.feed] {
 			earlier, repeated := tried[pair.to]
-			if (repeated && b.covers(earlier, pair.pool)) || len(tried) == 4*idlePartners || b.moveRoom() == 0 {
+			if (repeated && b.covers(earlier, pair.pool)) || len(tried) == maxPartners || b.moveRoom(pair.to) == 0 {
 				continue
 			}
 			tried[pair.to] = pair
@@ -122,7 +126,7 @@ func (b *balancer) relieve(from *node) {
 				continue
 			}
 			b.execute(t)
-			if !b.startingGroup() { // the first worker of a group has enough for all its partners
+			if !b.isNewWorker(pair.to) { // several workers may have joined, and each needs its probe
 				return
 			}
 		}
@@ -134,7 +138,7 @@ type pair struct {
 	from, to *node
 	pool     *pool
 	level    float64 // the pressure that both should approach
-	cold     bool    // see Limits.ColdStartMS
+	cold     bool    // every member of the pool is new
 }
 
 // newPair takes the pool's mean as the level. If both nodes are on the same side of it, it takes their own mean instead: a
@@ -176,13 +180,17 @@ func (b *balancer) idlerMembers(f *feed, from *node, mean float64, cold, urgent 
 		if m == nil {
 			continue
 		}
-		wanted := len(partners) < idlePartners || (to.weight > from.weight && heavier < idlePartners) || (f.packed && m.held > 0)
+		isCandidate := len(partners) < idlePartners || (to.weight > from.weight && heavier < idlePartners)
+		wanted := isCandidate || (f.packed && m.held > 0) || (b.isNewWorker(to) && len(partners) < maxPartners)
 		pair := newPair(from, to, pool, mean, cold)
 		if !wanted || !b.needsTransfer(pair) || !b.worthTrying(f, m) {
 			continue
 		}
-		if !urgent && !b.joined(to) && len(partners) == 0 {
-			return nil // the best destination will soon be ready, and other moves would have to be undone
+		if !cold && !b.joined(to) {
+			b.awaitsProbe = b.isGroup()
+			if !urgent && len(partners) == 0 {
+				return nil // the best destination will soon be ready, and other moves would have to be undone
+			}
 		}
 		if !b.mayReceive(pair, urgent) {
 			continue
@@ -217,5 +225,7 @@ func (b *balancer) mayReceive(pair pair, urgent bool) bool {
 	if !to.free() || b.waiting[to] {
 		return false
 	}
-	return pair.cold || (b.joined(to) && to.rateKnown && (urgent || !b.restartsNext(to)))
+	// If a worker has registered under this leader, all its shards have come from others, whose rates that leader knows.
+	rateKnown := to.rateKnown || (b.isGroup() && to.registeredAt > b.meta.BeganAt)
+	return pair.cold || (b.joined(to) && rateKnown && (urgent || !b.restartsNext(to)))
 }

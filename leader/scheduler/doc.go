@@ -37,7 +37,8 @@
 //     of the dispatcher's pin, if there is one.
 //   - Every destination can take work in the view. If only draining nodes remain, running dispatchers stay where they are
 //     and absent ones stay absent.
-//   - Running work goes to a node one dispatcher at a time until that node runs some of the same changefeed.
+//   - Running work goes to a node one dispatcher at a time until that node runs some of the same changefeed. A worker
+//     then gets shards at a pace that grows with each success.
 //   - Every operator request carries the epoch that it was planned for. Proposals are ordinary commands, which Apply may
 //     reject because the state has changed since the view.
 //   - Policies do not undo each other. Balancing keeps the placement rules and divides a changefeed only at twice the load at

@@ -64,6 +64,10 @@ func (p *planner) relocate(row fsm.Dispatcher, from *node, why string) bool {
 	if to == nil || to.node == from {
 		return false
 	}
+	isDrain := from.number < 0 && !from.shuttingDown // the shards of a worker that is shutting down stop in any case
+	if isDrain && !p.mayStopFor(to.node) {
+		return false
+	}
 	f := p.feedOf(row)
 	if !p.mayWarmAhead(f, from, to) && !p.accepts(f, to) && !p.nothingToLose(f, from, to) {
 		return false

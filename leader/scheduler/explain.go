@@ -280,7 +280,7 @@ func (e *explainer) troubleOf(m *member) (code, text string) {
 		f := e.warmUpFailureOn(m.node)
 		return "warm-up-failed", fmt.Sprintf("the warm-up for shard %s failed there %v ago: %s", f.Work, seconds(e.nowMS-f.AtMS), f.Detail)
 	case m.trust == onProbation:
-		return "probation", fmt.Sprintf("the group's new workers keep crashing; it registered %v ago, and is trusted after %v",
+		return "probation", fmt.Sprintf("new workers of the group have crashed; it registered %v ago, and is trusted after %v",
 			seconds(m.ageMS), seconds(e.probationMS()))
 	case m.trust == reserved && !e.crashesOf(e.row).Isolated():
 		return "reserved", "it is kept free for a shard that kills its workers"
@@ -318,7 +318,7 @@ func (e *explainer) disadvantageOf(m *member) (code, text string) {
 	case !e.optimizing():
 		return "balancing-off", load + ", but balancing is switched off"
 	case !e.joined(m.node):
-		return "just-joined", fmt.Sprintf("it registered %v ago, and gets moves after %v", seconds(m.ageMS), seconds(e.in.Limits.JoinMS))
+		return "just-joined", fmt.Sprintf("it registered %v ago, and gets moves after %v", seconds(m.ageMS), seconds(e.joinMS()))
 	case e.restartsNext(m.node):
 		return "may-restart", e.sayf("other {node}s have just restarted, and it may be next")
 	case e.awaitsWarmUpRetry(e.row):
@@ -329,7 +329,7 @@ func (e *explainer) disadvantageOf(m *member) (code, text string) {
 		return "cooldown", load + ", but the shard has just started or failed"
 	case !e.cooledDown(e.row):
 		return "cooldown", load + ", but the dispatcher has just started or failed, or is in a long write or at a barrier"
-	case e.moveRoom() == 0:
+	case e.moveRoom(m.node) == 0:
 		return "move-budget", load + ", but the budget of moves is used up for now"
 	default:
 		return "no-gain", e.sayf("%s against %.0f, and moving this {work} would gain too little", load, e.own.pressure())

@@ -87,6 +87,11 @@ func (h *past) attribute(view *fsm.View, runs []run) {
 			excuseIfFailingElsewhere(own)
 		}
 	}
+	for i := range runs {
+		if runs[i].attributed {
+			h.failedAt[runs[i].Node] = runs[i].EndedAt
+		}
+	}
 }
 
 // attributeFailures marks the failures of one dispatcher that its previous run does not explain. It returns the latest move that failed

@@ -46,7 +46,7 @@ func (p *planner) gather(f *feed) int {
 		return read
 	}
 	for _, row := range from.rows {
-		if p.moveRoom() == 0 || !p.accepts(f, to.on) {
+		if p.moveRoom(to.on.node) == 0 || !p.accepts(f, to.on) {
 			break
 		}
 		p.move(row, from.on.node, to.on, "the changefeed's load needs fewer nodes, and each node costs its source a replication slot")

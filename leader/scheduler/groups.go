@@ -9,10 +9,6 @@ import (
 // The policies treat a shard group like a changefeed whose pool consists of the group's workers. This file has the small
 // differences; shard_errors.go, peer_comparison.go, crashes.go, isolate.go and hosts.go have the policies that only groups have.
 
-// startingGroup reports whether the fleet is a group whose workers have all just started. The first of them has usually created
-// the group and received every shard, and handing most of those on within the budget of moves could take minutes.
-func (f *fleet) startingGroup() bool { return f.isGroup() && !f.established }
-
 // The idle costs of a group's shards add up to idleShare of its load, and at least to idleSlackShare of Limits.LoadSlack for each worker.
 const (
 	idleShare      = 0.1
@@ -51,13 +47,17 @@ func (p *planner) parkedOnRequest(row fsm.Dispatcher) bool {
 	return shard.IsParkedOnRequest()
 }
 
-// shardProbeMS is how long a shard must run before its worker is trusted with more. An agent reports a dispatcher as running
-// once it has reached the source and the sink, but a worker reports a shard as soon as it has called the handler.
+// shardProbeMS is how long a shard whose handler reports nothing must run before its worker is trusted with more. An agent reports a
+// dispatcher as running once it has reached the source and the sink, but a worker reports a shard as soon as it has called the handler.
 const shardProbeMS = 2_000
 
 // hasLastingWork reports whether a node that runs something has thereby shown that it works.
 func (p *planner) hasLastingWork(n *node) bool {
 	if !p.isGroup() || p.in.View.Load(n.incarnation).Set > proofsPerNode {
+		return true
+	}
+	// After a failure, the worker's report may still be about the handler that has failed.
+	if p.in.Works != nil && p.in.Works(n.incarnation) && p.past.failedAt[n.name] < n.registeredAt {
 		return true
 	}
 	return p.runsShard(n, func(row *fsm.Dispatcher) bool { return p.nowMS-row.PhaseMS >= shardProbeMS })

@@ -91,7 +91,7 @@ func TestTheFirstWorkerOfAGroupSharesItsShardsWithinSeconds(t *testing.T) {
 	for i := range 9 {
 		workers = append(workers, w.worker("g", fmt.Sprint(i)))
 	}
-	w.scheduleFor(5_000)
+	w.scheduleFor(5_000) // with only five plans a second
 	for _, inc := range workers {
 		require.InDelta(t, 100, w.s.Load(inc).Set, 10)
 	}

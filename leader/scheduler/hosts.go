@@ -72,7 +72,7 @@ func (p *planner) spreadHosts() {
 	to := p.idlestHost(pool, cold)
 	for i := range pool.members {
 		from := &pool.members[i]
-		if to == nil || p.moveRoom() == 0 {
+		if to == nil || p.moveRoom(to.node) == 0 {
 			return
 		}
 		if from.placements != 1 || from.weight > to.weight || p.busyWorkers[from.host] < p.busyWorkers[to.host]+2 || !pool.keepsSpread(from, to, 1) {

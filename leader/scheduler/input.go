@@ -17,6 +17,8 @@ type Input struct {
 	Leaving func(fsm.Node) bool
 	// Outlier, if set, reports whether a worker should have no shard, or only one, because it has failed to serve its callers.
 	Outlier func(fsm.Incarnation) (ejected, onTrial bool)
+	// Works, if set, reports whether one of a worker's current handlers has made progress, or has said that it is ready.
+	Works func(fsm.Incarnation) bool
 	// Failing, if set, reports whether a worker fails many of its requests, whatever the cause.
 	Failing func(fsm.Incarnation) bool
 	// Supports reports whether a node has the source and the sink of a changefeed; nil means that every node has.
@@ -106,8 +108,9 @@ type Cursor struct {
 	Merge TableCursor
 	// Audit is the first changefeed whose placement the next plan compares with its rules.
 	Audit fsm.ChangefeedID
-	// RestUntilMS is the state-machine time before which plans do not search for optimizations.
-	RestUntilMS uint64
+	// RestUntilMS is the state-machine time before which plans do not search for optimizations, as long as the usable nodes have the
+	// hash RestMembers.
+	RestUntilMS, RestMembers uint64
 
 	// ResizeAtMS is the state-machine time before which plans do not compare a group's loads with its limits again.
 	ResizeAtMS uint64

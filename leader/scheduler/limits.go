@@ -28,10 +28,10 @@ type Limits struct {
 	BackoffMS, MaxBackoffMS uint64
 
 	// CooldownMS is how long a placement must have been running before it is moved for balance, split or merged; JoinMS how
-	// long a node must have been registered before balance gives it work. State-machine time.
+	// long a node must have been registered before balance gives it work, which is usually less for a worker. State-machine time.
 	CooldownMS, JoinMS uint64
-	// ColdStartMS waives both waits for work that was placed before its destination registered, as long as every node that is
-	// eligible for that work has registered within this time.
+	// ColdStartMS is how long a node counts as new. If every node that is eligible for some work is new, both waits are waived for
+	// work that was placed before its destination registered. A new worker waives the cooldown by itself.
 	ColdStartMS uint64
 	// RestartMS is how long a rolling restart is assumed to continue after a node has shut down gracefully. Meanwhile work
 	// goes to nodes that have registered within this time, because the others are likely to restart next.
@@ -39,9 +39,9 @@ type Limits struct {
 	// ProbeMS is how long a node on which a moved dispatcher has failed must wait for the next one. Zero disables probing, so
 	// that a node is trusted with any number of moves.
 	ProbeMS uint64
-	// BalanceMoves is the number of running moves at which balancing stops adding more. Zero disables balancing.
+	// BalanceMoves is the number of running moves at which the balancing of changefeeds stops adding more. Zero disables all balancing.
 	BalanceMoves int
-	// MovesPerMinute limits the moves for balance and for gathering. Zero means no limit.
+	// MovesPerMinute limits the moves for balance and for gathering, apart from a new worker's share. Zero means no limit.
 	MovesPerMinute int
 	// IdleRate is the cost of a dispatcher that writes nothing, in rows per second; zero means 1. A node's load is the sum of
 	// the rates and the idle costs of its dispatchers. A group that reports load may have a lower idle cost.

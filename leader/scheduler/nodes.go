@@ -42,6 +42,7 @@ type node struct {
 	probing      bool
 	busiest      map[*feed]float64 // see busiestByFeed
 	strikeCounts map[int]int       // see planner.strikeCounts
+	successes    *int              // see planner.successesOn
 }
 
 // free reports whether the node has room for one more start.
@@ -61,9 +62,6 @@ func (r *round) adjust(n *node, dispatchers int, rate float64) {
 	r.countHost(n, had)
 }
 
-// joined reports whether the node has been registered for long enough to get moves that are not urgent.
-func (p *planner) joined(n *node) bool { return n.ageMS >= p.in.Limits.JoinMS }
-
 func (r *round) readNodes() {
 	for row := range r.in.View.Nodes() {
 		f := r.agents
@@ -74,9 +72,12 @@ func (r *round) readNodes() {
 			continue
 		}
 		f.fenced = f.fenced || row.Status == fsm.NodeStatusFenced
+		placements := int(r.in.View.Load(row.Incarnation).Placements)
+		f.shards += placements
 		leaving := row.Status == fsm.NodeStatusLive && r.in.Leaving != nil && r.in.Leaving(row)
 		row.Draining = row.Draining || leaving
 		if row.Status != fsm.NodeStatusLive || (!row.Draining && r.in.Usable != nil && !r.in.Usable(row)) {
+			f.lacksOwner = f.lacksOwner || placements > 0
 			continue
 		}
 		n := r.readNode(&row, f)
@@ -87,6 +88,7 @@ func (r *round) readNodes() {
 			continue
 		}
 		f.established = f.established || n.ageMS >= r.in.Limits.ColdStartMS
+		f.members += uint64(n.incarnation) * scramble
 		n.number = len(f.nodes)
 		f.nodes = append(f.nodes, n)
 	}

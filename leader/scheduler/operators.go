@@ -13,8 +13,10 @@ type operatorStats struct {
 	movesFrom map[fsm.NodeName]int    // moves by origin, including those that have already stopped there
 	leaving   map[fsm.Incarnation]int // placements that are being stopped, removed or moved away
 	stopping  map[fsm.Incarnation]int // those of them that a move has ordered to stop
-	// reshardedKeys is the share of the group's keys that its reshards cover.
-	reshardedKeys float64
+	// stopped counts the shards that moves and resizes are interrupting, and arrivals what they are bringing to each node; see pace.go.
+	// Neither includes a stuck operator, which would hold up all others.
+	stopped  int
+	arrivals map[fsm.Incarnation]int
 	// changes holds, by changefeed name, how many running placements each node will gain or lose.
 	changes map[string]map[fsm.Incarnation]int
 	// running are the oldest moves.
@@ -36,9 +38,6 @@ const (
 	stuckPerPlan = 64
 	// movesPerPlan limits the running moves whose rates and destinations one plan looks up.
 	movesPerPlan = 256
-	// finishedPerPlan limits the finished operators that one plan scans to count the moves of the last minute.
-	finishedPerPlan = 4_096
-	minuteMS        = 60_000
 )
 
 func (r *round) scanOperators() {
@@ -79,6 +78,9 @@ func (c *operatorStats) add(view *fsm.View, op *fsm.Operator) {
 	if op.StuckAt != 0 && len(c.stuck) < stuckPerPlan {
 		c.stuck = append(c.stuck, *op)
 	}
+	if op.StuckAt == 0 && (op.Kind == fsm.OpMove || op.IsReshard()) {
+		c.addToPace(op)
+	}
 	if op.IsReshard() {
 		c.addReshard(view, op)
 		return
@@ -97,14 +99,24 @@ func (c *operatorStats) add(view *fsm.View, op *fsm.Operator) {
 	}
 }
 
-// countReshard counts a split or a merge that creates some of a group's count shards.
-func (c *operatorStats) countReshard(children int, count uint32) {
-	c.reshards++
-	c.reshardedKeys += float64(children) / float64(count)
+func (c *operatorStats) addToPace(op *fsm.Operator) {
+	if !op.Warming {
+		c.stopped += len(op.Subjects())
+	}
+	for to := range op.Destinations {
+		c.countArrival(to)
+	}
+}
+
+func (c *operatorStats) countArrival(to fsm.Incarnation) {
+	if c.arrivals == nil {
+		c.arrivals = make(map[fsm.Incarnation]int)
+	}
+	c.arrivals[to]++
 }
 
 func (c *operatorStats) addReshard(view *fsm.View, op *fsm.Operator) {
-	c.countReshard(len(op.Children), op.Count)
+	c.reshards++
 	for _, id := range op.Subjects() {
 		if row, _ := view.Dispatcher(id); row.Slot == op.ID && row.Phase != fsm.Absent {
 			c.leaving[row.Incarnation]++
@@ -139,45 +151,6 @@ func (c *operatorStats) change(changefeed string, inc fsm.Incarnation, by int) {
 		c.changes[changefeed] = changes
 	}
 	changes[inc] += by
-}
-
-// optimizing reports whether moves that are not necessary, for balance and for gathering, are switched on.
-func (p *planner) optimizing() bool {
-	return p.in.Limits.BalanceMoves > 0 && (!p.meta.Policy.Scheduling.BalanceOff || p.in.DryRun)
-}
-
-// moveRoom returns how many more such moves the plan may propose.
-func (p *planner) moveRoom() int {
-	if p.startingGroup() {
-		return max(0, min(p.room(), p.in.Limits.InFlight-p.ops.moves))
-	}
-	room := min(p.room(), p.in.Limits.BalanceMoves-p.ops.moves)
-	if room <= 0 || p.in.Limits.MovesPerMinute == 0 {
-		return max(room, 0)
-	}
-	if p.movesLeft < 0 {
-		p.movesLeft = max(0, p.in.Limits.MovesPerMinute-p.recentMoves())
-	}
-	return max(0, min(room, p.movesLeft-p.ops.moves))
-}
-
-// recentMoves counts the scheduler's moves within the fleet that have finished within the last minute.
-func (p *planner) recentMoves() int {
-	if p.finishedMoves != nil {
-		return p.finishedMoves[p.fleet]
-	}
-	p.finishedMoves = make(map[*fleet]int)
-	budget := finishedPerPlan
-	for op := range p.in.View.FinishedOperators() {
-		if budget == 0 || p.nowMS-op.EndedMS >= minuteMS {
-			break
-		}
-		budget--
-		if op.Kind == fsm.OpMove && op.By == By {
-			p.finishedMoves[p.fleetOf(op.Changefeed)]++
-		}
-	}
-	return p.finishedMoves[p.fleet]
 }
 
 // movedBy returns who asked for the move that brought a dispatcher to its node. It returns false if there was no such move,

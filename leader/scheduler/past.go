@@ -17,14 +17,19 @@ type past struct {
 	suspects map[suspicion]Suspect
 	// interruptedMS is when a dispatcher that had been running elsewhere last failed to start on each node.
 	interruptedMS map[fsm.NodeName]uint64
-	shutdowns     shutdowns
+	// failedAt is the log index of the latest failure that counts against each node.
+	failedAt  map[fsm.NodeName]uint64
+	shutdowns shutdowns
 	// quickFailureMS is when a placement last failed right after its start.
 	quickFailureMS uint64
 }
 
 // readPast reads the history of one group. The zero group selects the history of everything else.
 func readPast(view *fsm.View, group *fsm.Changefeed) *past {
-	h := &past{suspects: make(map[suspicion]Suspect), interruptedMS: make(map[fsm.NodeName]uint64), shutdowns: make(shutdowns)}
+	h := &past{
+		suspects: make(map[suspicion]Suspect), interruptedMS: make(map[fsm.NodeName]uint64), failedAt: make(map[fsm.NodeName]uint64),
+		shutdowns: make(shutdowns),
+	}
 	nowMS := view.Meta().TimeMS
 	var runs []run
 	for r := range view.RecentPlacementsOf(group.ID) {

@@ -64,7 +64,8 @@ const busyProposals = 128
 // optimize runs the policies that are not urgent. A cluster is often as balanced as it can be without looking so, for example
 // because one table outweighs all others. Finding that out in every plan would keep the leader busy for nothing.
 func (p *planner) optimize() {
-	if p.nowMS < p.from.RestUntilMS && p.from.RestUntilMS <= p.nowMS+maxRestMS {
+	isResting := p.nowMS < p.from.RestUntilMS && p.from.RestUntilMS <= p.nowMS+maxRestMS
+	if isResting && p.from.RestMembers == p.members {
 		return
 	}
 	if len(p.proposals) >= busyProposals {
@@ -74,9 +75,9 @@ func (p *planner) optimize() {
 	if p.isGroup() {
 		p.spreadHosts()
 	}
-	p.next.RestUntilMS = 0
+	p.next.RestUntilMS, p.next.RestMembers = 0, 0
 	if read > 0 && len(p.proposals)+len(p.wanted)+p.ops.moves == 0 && !p.awaitsProbe {
-		p.next.RestUntilMS = p.nowMS + min(uint64(read)*restPerReadMS, maxRestMS)
+		p.next.RestUntilMS, p.next.RestMembers = p.nowMS+min(uint64(read)*restPerReadMS, maxRestMS), p.members
 	}
 }
 
@@ -84,26 +85,23 @@ func (p *planner) optimize() {
 type planner struct {
 	*round
 	*fleet
-	from     Cursor
-	left     int // proposals that still fit into the round
-	slots    int // operators that may still be admitted
-	past     *past
-	crashes  *crashpolicy.Assessment
-	spread   spread
-	feeds    map[fsm.ChangefeedID]*feed
-	tables   map[fsm.TableID]*feed
-	taken    map[fsm.DispatcherID]bool // dispatchers that this plan moves, splits, merges or places out of turn
-	next     Cursor
-	scanned  int // absent dispatchers scanned
-	children int // shards that the plan's splits and merges create
+	from    Cursor
+	left    int // proposals that still fit into the round
+	slots   int // operators that may still be admitted
+	past    *past
+	crashes *crashpolicy.Assessment
+	spread  spread
+	feeds   map[fsm.ChangefeedID]*feed
+	tables  map[fsm.TableID]*feed
+	taken   map[fsm.DispatcherID]bool // dispatchers that this plan moves, splits, merges or places out of turn
+	next    Cursor
+	scanned int // absent dispatchers scanned
 	// interrupted is the share of a service's keys that the plan hands over.
 	interrupted float64
 	skipped     int // dispatchers and changefeeds that dispatchersOf has passed over
 	// absent is the number of absent shards, or 0 until it is first needed.
 	absent uint64
-	// movesLeft is what remains of Limits.MovesPerMinute, or -1 until it is first needed.
-	movesLeft int
-	// awaitsProbe means that a move is waiting for a shard to prove its worker, so the search for it was not in vain.
+	// awaitsProbe means that a move is waiting for a new node to prove itself, so the search for it was not in vain.
 	awaitsProbe bool
 	// hasWarmUpFailures saves the lookups of those records in a group that has none.
 	hasWarmUpFailures bool
@@ -119,7 +117,7 @@ type planner struct {
 func (r *round) planner(f *fleet) *planner {
 	from := r.in.From.of(f)
 	p := &planner{
-		round: r, fleet: f, from: from, next: from, left: r.in.Limits.Round, slots: r.freeSlots(), movesLeft: -1,
+		round: r, fleet: f, from: from, next: from, left: r.in.Limits.Round, slots: r.freeSlots(),
 		past: r.pastOf(f), crashes: crashpolicy.Assess(r.in.View, &f.group), spread: newSpread(r.in, f.nodes),
 		feeds: make(map[fsm.ChangefeedID]*feed), tables: make(map[fsm.TableID]*feed), taken: make(map[fsm.DispatcherID]bool),
 	}
@@ -178,6 +176,10 @@ func (p *planner) move(row fsm.Dispatcher, from *node, to *member, why string) {
 	p.admit(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: row.ID, From: from.name, To: to.name, ExpectEpoch: row.Epoch}, why)
 	p.taken[row.ID] = true
 	p.ops.moves++
+	p.ops.countArrival(to.incarnation)
+	if !to.warms {
+		p.ops.stopped++
+	}
 	if !to.proven {
 		to.probed = true
 		to.probing = true

@@ -7,16 +7,8 @@ import (
 	"github.com/weir-project/weir/leader/policy/warmup"
 )
 
-const (
-	// reshardsAtOnce limits a group's running splits and merges. Each keeps the state of its keys twice while it warms up. A large group
-	// may have more, up to one in childShare of its keys: every plan of a resize reads the whole group, so their number must not grow with it.
-	reshardsAtOnce = 16
-	// New shards that start together queue for their store, and their requests wait meanwhile. A plan therefore stops after the step that
-	// brings it to minChildrenPerPlan of them, or in a large group to one in childShare.
-	minChildrenPerPlan, childShare = 4, 64
-	// autoResizeEveryMS paces the search for hot and cold shards, which reads the whole group.
-	autoResizeEveryMS = 1_000
-)
+// autoResizeEveryMS paces the search for hot and cold shards, which reads the whole group.
+const autoResizeEveryMS = 1_000
 
 // resize proposes the splits and merges that a group's resize still needs, or else those that its loads call for. Only the latter wait
 // for long writes: a requested step can have hundreds of shards, which might never all be between two transactions.
@@ -27,8 +19,9 @@ func (p *planner) resize() {
 	}
 	switch r := p.group.Resizing; {
 	case r.Left > 0:
+		p.paceSuccessors(r.Count)
 		for _, step := range p.resizeSteps() {
-			if !p.reshard(step, r.Count, "the group is being resized") {
+			if !p.hasReshardRoom() || !p.reshard(step, r.Count, "the group is being resized") {
 				return
 			}
 		}
@@ -42,6 +35,20 @@ func (p *planner) resize() {
 	}
 }
 
+// paceSuccessors counts the new shards that have yet to start as stopped, in proportion to their keys. A step's operator ends before that.
+// One that fails or takes too long no longer counts, so that it does not hold up the other keys.
+func (p *planner) paceSuccessors(count uint32) {
+	starting := 0
+	for shard, row := range p.in.View.Shards(p.group.ID) {
+		isStarting := !row.HasRun && row.Failures == 0 && p.nowMS-row.PhaseMS < firstStartMS
+		if isStarting && p.group.KeysOf(&shard).Count == count {
+			starting++
+			p.ops.countArrival(row.Incarnation)
+		}
+	}
+	p.ops.stopped += (starting*p.shards + int(count) - 1) / int(count)
+}
+
 // resizeSteps returns the steps that the group's resize still needs.
 func (p *planner) resizeSteps() []fsm.ResizeStep {
 	if p.steps == nil {
@@ -50,9 +57,10 @@ func (p *planner) resizeSteps() []fsm.ResizeStep {
 	return p.steps
 }
 
+// hasReshardRoom needs room on every worker, because a step's new shards go wherever the load is lowest.
 func (p *planner) hasReshardRoom() bool {
-	isSmallPart := p.ops.reshards < reshardsAtOnce || p.ops.reshardedKeys < 1.0/childShare
-	return p.room() > 0 && isSmallPart
+	hasRoom := p.room() > 0 && p.stopRoom() > 0 && p.ops.reshards < max(warmUpsAtOnce, p.stopsAtOnce())
+	return hasRoom && !slices.ContainsFunc(p.nodes, func(n *node) bool { return !p.hasWindow(n) })
 }
 
 // resizeByLoad halves a hot shard, or merges a cold one with its other half. A rate is known only after a whole load window on one
@@ -88,6 +96,9 @@ func (p *planner) reshard(step fsm.ResizeStep, count uint32, why string) bool {
 	if slices.ContainsFunc(step.Sources, unfit) {
 		return true
 	}
+	if p.ops.stopped > 0 && len(step.Sources) > p.stopRoom() { // a step cannot be divided, so a large one runs alone
+		return false
+	}
 	command, placed := p.chooseTargets(step, count)
 	// Full workers can give a child the place of an old shard, without a warm-up. Any further child would have no owner.
 	if len(p.pool(p.feedByID(p.group.ID)).members) == 0 || step.Children-placed > len(step.Sources) {
@@ -95,7 +106,7 @@ func (p *planner) reshard(step fsm.ResizeStep, count uint32, why string) bool {
 	}
 	p.proposeReshard(command, why)
 	p.noteInterruption(command.Sources...)
-	return p.hasReshardRoom() && p.mayInterrupt() && p.children < max(minChildrenPerPlan, int(count)/childShare)
+	return p.hasReshardRoom() && p.mayInterrupt()
 }
 
 // chooseTargets returns the command for a step, and how many of its new shards have a worker.
@@ -117,6 +128,7 @@ func (p *planner) chooseTargets(step fsm.ResizeStep, count uint32) (command *fsm
 			break
 		}
 		command.Targets[placed] = to.name
+		p.ops.countArrival(to.incarnation)
 		p.assign(first, to, rate/float64(step.Children))
 	}
 	return command, placed
@@ -125,6 +137,9 @@ func (p *planner) chooseTargets(step fsm.ResizeStep, count uint32) (command *fsm
 func (p *planner) proposeReshard(command *fsm.Reshard, why string) {
 	p.propose(command, why)
 	p.slots--
-	p.ops.countReshard(len(command.Targets), command.Count)
-	p.children += len(command.Targets)
+	p.ops.reshards++
+	warmsUp := func(n *node) bool { return n.warms && slices.Contains(command.Targets, n.name) }
+	if !slices.ContainsFunc(p.nodes, warmsUp) {
+		p.ops.stopped += len(command.Sources)
+	}
 }

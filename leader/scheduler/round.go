@@ -16,12 +16,15 @@ type fleet struct {
 	nodes    []*node        // possible destinations, sorted by name
 	draining []*node
 	ops      operatorStats
+	// shards counts the placements on all its nodes, whether they are usable or not. members is a hash of the usable ones.
+	shards  int
+	members uint64
 	// idle is the cost of a dispatcher besides its rate; see weighIdleShards.
 	idle float64
 	// established means that a usable node registered at least Limits.ColdStartMS ago.
 	established bool
-	// fenced means that a node is fenced and has not expired yet.
-	fenced bool
+	// fenced means that a node is fenced and has not expired yet, and lacksOwner that a node with work is not usable.
+	fenced, lacksOwner bool
 	// restarting means that a rolling restart may be under way, and paused that optimizations must wait for it; see restart.go.
 	restarting, paused bool
 }

@@ -60,19 +60,27 @@ func (r *rounds) input() scheduler.Input {
 func (r *rounds) pass(seconds int) []timedMove {
 	before := len(r.moves)
 	for range seconds {
-		r.last = r.place(r.input())
-		r.in.From = r.last.Next
-		for _, p := range r.last.Proposals {
-			r.mustPropose(p)
-			if req, ok := p.Command.(*fsm.AdmitOperator); ok && req.Op == fsm.OpMove {
-				r.moves = append(r.moves, timedMove{req, r.s.Meta().TimeMS})
-			}
+		for r.round() > 0 { // the leader plans again as soon as moves have ended
 		}
-		r.obey() // stops
-		r.obey() // starts
 		r.wait(1_000)
 	}
 	return r.moves[before:]
+}
+
+// round carries out one plan, and returns the number of its moves.
+func (r *rounds) round() int {
+	before := len(r.moves)
+	r.last = r.place(r.input())
+	r.in.From = r.last.Next
+	for _, p := range r.last.Proposals {
+		r.mustPropose(p)
+		if req, ok := p.Command.(*fsm.AdmitOperator); ok && req.Op == fsm.OpMove {
+			r.moves = append(r.moves, timedMove{req, r.s.Meta().TimeMS})
+		}
+	}
+	r.obey() // stops
+	r.obey() // starts
+	return len(r.moves) - before
 }
 
 func (r *rounds) obey() {

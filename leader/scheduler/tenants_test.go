@@ -97,28 +97,3 @@ func TestWhichShardsAreResized(t *testing.T) {
 		require.Equal(t, c.due, len(r.place(in).Proposals) > 0, name)
 	}
 }
-
-func TestALargeGroupIsResizedInAsFewPlansAsASmallOne(t *testing.T) {
-	for _, c := range []struct{ from, to, atOnce uint32 }{
-		{from: 128, to: 64, atOnce: 16},
-		{from: 4096, to: 2048, atOnce: 32},
-		{from: 2048, to: 4096, atOnce: 32},
-		{from: 32, to: 256, atOnce: 16},
-	} {
-		r := newRounds(t)
-		r.must(&fsm.CreateGroup{Name: "g", Count: c.from})
-		r.must(&fsm.RegisterNode{Node: "g/w", Group: "g", LeaseMS: 2000, ClockClass: fsm.ClockBootRaw, Protocol: 1, Resizable: true})
-		for id := range c.from {
-			r.run("g/w", fsm.DispatcherID(id+1))
-		}
-		r.must(&fsm.ResizeGroup{Name: "g", Count: c.to})
-		steps := 0
-		for range 20 { // no step finishes meanwhile
-			for _, proposal := range scheduler.Make(r.input()).Proposals {
-				r.must(proposal.Command)
-				steps++
-			}
-		}
-		require.EqualValues(t, c.atOnce, steps, "%+v", c)
-	}
-}

@@ -101,8 +101,7 @@ func (b *balancer) returnsOf(pair pair) []unit {
 
 // mayMove reports whether a unit may go from one node of a pair to the other. needed is the load that the pair should transfer.
 func (b *balancer) mayMove(u *unit, pair pair, from, to *node, needed float64) bool {
-	// A worker is not usable until a moment after its registration, and a group's first worker gets every shard in less than that.
-	if b.taken[u.rows[0].ID] || (u.cooling && (!pair.cold || (u.placedAt > to.registeredAt && !b.isGroup()))) {
+	if b.taken[u.rows[0].ID] || (u.cooling && !b.waivesCooldown(u, pair, to)) {
 		return false
 	}
 	if u.feed.pool == nil {
@@ -117,6 +116,16 @@ func (b *balancer) mayMove(u *unit, pair pair, from, to *node, needed float64) b
 		return true
 	}
 	return max(needed, u.load) >= b.packLimit(to)/newNodeShare && !b.fitsOnHolder(u)
+}
+
+// waivesCooldown reports whether a unit that has only just been placed may move to a new node, which that placement could not consider.
+// During a rolling restart, the unit's node may be the next to leave instead.
+func (b *balancer) waivesCooldown(u *unit, pair pair, to *node) bool {
+	if pair.cold && b.isGroup() { // a worker is usable a moment after its registration, and the first gets every shard in less than that
+		return true
+	}
+	isWelcome := pair.cold || (b.isNewWorker(to) && !b.restarting)
+	return isWelcome && u.placedAt <= to.registeredAt
 }
 
 // fitsOnHolder reports whether a node that has some of the unit's changefeed already has less load than would justify another.
@@ -265,7 +274,7 @@ func (b *balancer) execute(t *transfer) {
 // swapCanStart reports whether both directions of a swap can begin in this plan, because half a swap makes the pair worse.
 // A swap that must balance two zones has to be complete.
 func (b *balancer) swapCanStart(t *transfer) bool {
-	ready := b.moveRoom() >= min(t.moves(), b.in.Limits.BalanceMoves)
+	ready := b.moveRoom(t.to) >= min(t.moves(), b.in.Limits.BalanceMoves, b.stopsAtOnce())
 	for _, u := range t.out {
 		ready = b.accepts(u.feed, b.pool(u.feed).member(t.to)) && ready
 	}
@@ -281,7 +290,7 @@ func (b *balancer) moveUnits(units []unit, from, to *node, why string) bool {
 	for _, u := range units {
 		m := b.pool(u.feed).member(to)
 		for _, row := range u.rows {
-			if b.moveRoom() == 0 || !b.accepts(u.feed, m) {
+			if b.moveRoom(to) == 0 || !b.accepts(u.feed, m) {
 				complete = false
 				break
 			}

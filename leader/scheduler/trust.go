@@ -8,7 +8,7 @@ import (
 
 // A move stops a dispatcher that works before it is known to work at the destination. This file limits the harm that a broken
 // destination can do. A node that performs checks must first pass one. A node that runs nothing of the changefeed then gets
-// one dispatcher, the probe, and gets more only once that runs. After a failed probe, the node waits for Limits.ProbeMS.
+// one dispatcher, the probe, and gets more only once that works (pace.go). After a failed probe, the node waits for Limits.ProbeMS.
 
 // trust is the scheduler's one judgment of a node, as a destination for one changefeed or group. Lower is better. Each kind of evidence
 // sets a minimum, and the worst decides. A member that is not trusted is never proven.
@@ -112,8 +112,11 @@ func (p *planner) accepts(f *feed, m *member) bool {
 		p.request(route)
 		return false
 	}
-	if m.proven || p.in.Limits.ProbeMS == 0 || (p.in.DryRun && m.trust == trusted) {
+	if p.in.Limits.ProbeMS == 0 || (p.in.DryRun && m.trust == trusted) {
 		return true
+	}
+	if m.proven {
+		return p.hasWindow(m.node)
 	}
 	if f.IsGroup() && p.isOnTrial(m.node) {
 		p.awaitsProbe = true

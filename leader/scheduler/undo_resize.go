@@ -8,7 +8,7 @@ import (
 )
 
 // A resize replaces only working shards, so that a broken one cannot take other keys with it. But a shard may be broken because of its
-// count. A resize back to the count of its predecessors therefore replaces it too, and does not wait for a warm-up.
+// count. A resize back to the count of its predecessors therefore replaces it too, and waits neither for a warm-up nor for other steps.
 
 const (
 	// brokenFailures is the number of failures in a row that are no longer taken for rare errors.
@@ -20,7 +20,7 @@ const (
 // undoResize must run before absent shards are placed, because a failing shard is absent only between its attempts.
 func (p *planner) undoResize() {
 	r := p.group.Resizing
-	if r.Left == 0 || p.group.Status != fsm.ChangefeedRunning || len(p.nodes) == 0 || !p.hasReshardRoom() {
+	if r.Left == 0 || p.group.Status != fsm.ChangefeedRunning || len(p.nodes) == 0 || p.room() == 0 {
 		return
 	}
 	// If the earlier count cannot be loaded either, it is no remedy. A crash does not show that: a broken shard may have caused it.
@@ -28,7 +28,7 @@ func (p *planner) undoResize() {
 		return
 	}
 	for _, step := range p.resizeSteps() {
-		if p.hasReshardRoom() && slices.ContainsFunc(step.Sources, p.needsUndo) && p.canFree(step.Sources) && p.freeSlotsOf(step.Sources) {
+		if p.room() > 0 && slices.ContainsFunc(step.Sources, p.needsUndo) && p.canFree(step.Sources) && p.freeSlotsOf(step.Sources) {
 			command, _ := p.chooseTargets(step, r.Count)
 			p.proposeReshard(command, "it fails, and the group is being resized to its earlier count")
 		}

@@ -14,7 +14,7 @@ type unit struct {
 	load float64
 	// divides means that the unit is one table of a packed changefeed that has outgrown its node.
 	divides bool
-	// cooling means that only a cold start justifies moving the unit, and placedAt is its latest placement.
+	// cooling means that only a cold start or a new worker justifies moving the unit, and placedAt is its latest placement.
 	cooling  bool
 	placedAt uint64
 }
@@ -46,8 +46,8 @@ func (b *balancer) stockOf(n *node, wanted func(*feed) bool) stock {
 		}
 	}
 	limit := len(r.units) + unitsPerNode
-	if b.startingGroup() {
-		limit = max(limit, b.in.Limits.InFlight)
+	if b.hasNewWorker {
+		limit = max(limit, min(b.stopRoom(), b.in.Limits.InFlight))
 	}
 	for row := range b.dispatchersOf(n, wanted) {
 		if b.budget <= 0 || len(r.units) >= limit || r.packedRows >= packedPerNode {
@@ -92,7 +92,7 @@ func (r *stockReader) read(row fsm.Dispatcher) {
 	r.load += u.load
 	movable := r.movable(row) && r.undisturbed(row) && !r.pinned(row)
 	if movable && u.cooling {
-		movable = r.node.ageMS < r.in.Limits.ColdStartMS && !r.movedByUser(row)
+		movable = (r.hasNewWorker || r.node.ageMS < r.in.Limits.ColdStartMS) && !r.movedByUser(row)
 	}
 	if movable {
 		u.rows = []fsm.Dispatcher{row}

@@ -142,7 +142,12 @@ func (p *planner) handOver(op *fsm.Operator) {
 			return
 		}
 	}
+	isPaced := op.By == By && from != nil && !from.shuttingDown && !from.ejected
+	if isPaced && p.stopRoom() == 0 {
+		return
+	}
 	p.propose(&fsm.HandOver{Op: op.ID}, "its destination has warmed up")
+	p.ops.stopped++
 	p.ops.arriving[op.ToIncarnation] = true
 	p.ops.stopping[op.FromIncarnation]++
 	p.noteInterruption(op.Dispatcher)

@@ -76,6 +76,7 @@ type Incarnation struct {
 	table         *placement.Table
 	active        map[session.Pair]*Placement // the placements whose runner has not returned
 	abandoned     map[session.Pair]bool       // those of them that a graceful shutdown does not wait for
+	working       map[session.Pair]bool       // those of them that have called Works
 	unreported    map[session.Pair]int        // the placements with new progress, and how many heartbeats have left each one out
 	listRequested bool                        // the leader has requested the list of placements
 	session       SessionStatus
@@ -94,7 +95,8 @@ func newIncarnation(n *Node, reg session.Registered) (*Incarnation, error) {
 		fenced: make(chan struct{}, 1), wake: make(chan struct{}, 1), drained: make(chan struct{}), ended: make(chan struct{}),
 		table: placement.NewTable(), active: make(map[session.Pair]*Placement), unreported: make(map[session.Pair]int),
 		urgent: make(chan struct{}, 1), settled: make(chan struct{}, 1), abandoned: make(map[session.Pair]bool),
-		pace: &pace{period: timing.Heartbeat, longest: n.cfg.MaxHeartbeat, changed: make(chan struct{}, 1)},
+		working: make(map[session.Pair]bool),
+		pace:    &pace{period: timing.Heartbeat, longest: n.cfg.MaxHeartbeat, changed: make(chan struct{}, 1)},
 	}
 	gate, err := fence.NewGate(fence.GateConfig{
 		Lease:  fence.LeaseConfig{Incarnation: uint64(reg.Incarnation), Lease: timing.Lease, Class: clock.ClassOf(n.cfg.Clock)},

@@ -79,6 +79,20 @@ func (p *Placement) Running() {
 	inc.Wake()
 }
 
+// Works reports that the placement gets its work done. The scheduler waits for that before it gives a new worker further shards.
+func (p *Placement) Works() {
+	inc := p.inc
+	inc.mu.Lock()
+	defer inc.mu.Unlock()
+	if inc.active[p.Pair] != p {
+		return
+	}
+	if len(inc.working) == 0 {
+		signal(inc.urgent)
+	}
+	inc.working[p.Pair] = true
+}
+
 // Abandon declares that the runner is not expected to return. A graceful shutdown then ends as soon as the leader has released all
 // other placements. This one is not reported as stopped unless the runner does return.
 func (p *Placement) Abandon() {
@@ -99,6 +113,7 @@ func (p *Placement) run() {
 	inc.mu.Lock()
 	delete(inc.active, p.Pair)
 	delete(inc.abandoned, p.Pair)
+	delete(inc.working, p.Pair)
 	delete(inc.unreported, p.Pair)
 	inc.extension.PlacementEnded(p.Pair)
 	report := final.placementReport(p.Pair, p.ran)

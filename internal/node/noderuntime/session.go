@@ -171,12 +171,7 @@ func (inc *Incarnation) receive(stream session.NodeStream) error {
 		case m.Orders != nil:
 			inc.ApplyOrders(*m.Orders)
 		case m.ReportAck != nil:
-			inc.mu.Lock()
-			inc.table.Acked(placement.Version{Term: m.ReportAck.Term, Index: m.ReportAck.Index}, m.ReportAck.Pairs)
-			inc.extension.ReportsAcked()
-			inc.mu.Unlock()
-			signal(inc.settled)
-			inc.Wake()
+			inc.handleReportAck(m.ReportAck)
 		case m.AskList != nil:
 			inc.mu.Lock()
 			inc.listRequested = true
@@ -189,6 +184,19 @@ func (inc *Incarnation) receive(stream session.NodeStream) error {
 			inc.extension.Receive(m)
 		}
 	}
+}
+
+func (inc *Incarnation) handleReportAck(a *session.ReportAck) {
+	inc.mu.Lock()
+	had := inc.table.Counted
+	inc.table.Acked(placement.Version{Term: a.Term, Index: a.Index}, a.Pairs)
+	inc.extension.ReportsAcked()
+	if had > 0 && inc.table.Counted == 0 { // the leader confirms a drain by the next heartbeat
+		signal(inc.urgent)
+	}
+	inc.mu.Unlock()
+	signal(inc.settled)
+	inc.Wake()
 }
 
 func (inc *Incarnation) handleAck(a session.Ack) {
@@ -285,6 +293,7 @@ func (inc *Incarnation) heartbeat(stream session.NodeStream) error {
 	inc.mu.Lock()
 	h.OrdersTerm, h.OrdersIndex = inc.table.Applied.Term, inc.table.Applied.Index
 	h.SetHash, h.Dispatchers = inc.table.SetHash, inc.table.Counted
+	h.Works = len(inc.working) > 0
 	var lagsLeft bool
 	h.Progress, lagsLeft = inc.progress()
 	if has := inc.node.cfg.HasPositions; inc.node.cfg.Group == "" || (has != nil && has()) {

@@ -76,6 +76,7 @@ func fromHeartbeat(h *session.Heartbeat) *weirv1.Heartbeat {
 		OrdersIndex: h.OrdersIndex, SetHash: h.SetHash, Dispatchers: h.Dispatchers,
 		HighestGeneration: uint64(h.HighestGeneration), Progress: mapSlice(h.Progress, FromProgress),
 		Crews: mapSlice(h.Crews, fromRunningSet), Leaving: h.Leaving, Traffic: fromTraffic(h.Traffic), Watchers: fromWatchers(h.Watchers),
+		Works: h.Works,
 	}
 }
 
@@ -114,7 +115,7 @@ func toHeartbeat(h *weirv1.Heartbeat) (*session.Heartbeat, error) {
 		Seq: h.GetSeq(), GateOpen: h.GetGateOpen(), GateReason: h.GetGateReason(), NewestAck: h.GetNewestAck(),
 		OrdersTerm: h.GetOrdersTerm(), OrdersIndex: h.GetOrdersIndex(), SetHash: h.GetSetHash(),
 		Dispatchers: h.GetDispatchers(), HighestGeneration: fsm.Generation(h.GetHighestGeneration()), Progress: progress,
-		Crews: sets, Leaving: h.GetLeaving(), Traffic: toTraffic(h.GetTraffic()), Watchers: toWatchers(h.GetWatchers()),
+		Crews: sets, Leaving: h.GetLeaving(), Traffic: toTraffic(h.GetTraffic()), Watchers: toWatchers(h.GetWatchers()), Works: h.GetWorks(),
 	}, err
 }
 

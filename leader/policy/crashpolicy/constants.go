@@ -33,6 +33,8 @@ const (
 const (
 	// relatedMS is the time within which two crashes are taken to have one cause. Unrelated losses are rarely that close.
 	relatedMS = 30_000
+	// soonMS is the longest life after which a single crash causes a probation. That then ends within a minute.
+	soonMS = 40_000
 	// maxProbationMS bounds how long the older workers carry the shards of a healthy new one.
 	maxProbationMS = 180_000
 )

@@ -18,6 +18,8 @@ type Workers struct {
 
 	// crashedMS has the time of each crash, like FirstMS.
 	crashedMS []uint64
+	// firstRegisteredMS is when the first one registered.
+	firstRegisteredMS uint64
 }
 
 // OutlivedAt returns the age at which a worker has clearly outlived them.
@@ -39,7 +41,7 @@ func (w *Workers) add(l *loss) {
 	case !l.crashedYoung():
 		return
 	case w.Count == 0 || l.EndedMS-w.LastMS > memoryMS:
-		*w = Workers{FirstMS: minus(l.EndedMS, l.undetectedMS())}
+		*w = Workers{FirstMS: minus(l.EndedMS, l.undetectedMS()), firstRegisteredMS: l.RegisteredMS}
 	case l.RegisteredMS < w.FirstMS: // it may have been lost together with the first
 		return
 	default:
@@ -56,8 +58,24 @@ func outliveMS(lifeMS uint64) uint64 { return lifeMS + lifeMS/2 + promptMS }
 // ProbationMS returns the age below which a worker gets shards only if no other can take them, or zero. That is pointless unless the
 // oldest worker is one and a half times as old.
 func (a *Assessment) ProbationMS(oldestMS uint64) uint64 {
-	if a.Workers.Count < 2 || a.view.Meta().TimeMS-a.Workers.LastMS > memoryMS {
+	w, nowMS := &a.Workers, a.view.Meta().TimeMS
+	switch {
+	case w.Count == 0 || nowMS-w.LastMS > memoryMS:
+		return 0
+	case w.Count == 1:
+		return w.afterOneCrashMS(nowMS, oldestMS)
+	default:
+		return min(outliveMS(w.LifeMS), maxProbationMS, oldestMS*2/3)
+	}
+}
+
+// afterOneCrashMS is a short probation for the replacement of a worker that has joined a settled group and crashed soon. One crash is weak
+// evidence, but a new worker gets its share within seconds, so a second crash would cost as much again.
+func (w *Workers) afterOneCrashMS(nowMS, oldestMS uint64) uint64 {
+	lifeMS := minus(w.FirstMS, w.firstRegisteredMS)
+	hasJoinedLater := oldestMS >= nowMS-w.firstRegisteredMS+soonMS
+	if !hasJoinedLater || lifeMS >= soonMS || nowMS-w.LastMS >= 2*soonMS {
 		return 0
 	}
-	return min(outliveMS(a.Workers.LifeMS), maxProbationMS, oldestMS*2/3)
+	return lifeMS + promptMS
 }

@@ -60,6 +60,7 @@ func (s *Shard) NoteProgress() {
 	if !s.progress.made.Load() && !s.progress.made.Swap(true) {
 		s.worker.fruitless.progressSeen.Store(true)
 		s.ClearStall(&s.progress)
+		s.placement.Works()
 		s.placement.MarkProgress() // the leader may know of failures on other workers
 	}
 }

@@ -80,6 +80,12 @@ func (s *Shard) Ready() {
 	}
 }
 
+// ReportReady is Ready for the handler's own report, which shows the scheduler that the worker works.
+func (s *Shard) ReportReady() {
+	s.Ready()
+	s.placement.Works()
+}
+
 // Claims holds package shardsql's state for each database, so that the state lasts exactly as long as the shard.
 func (s *Shard) Claims() *sync.Map { return &s.claims }
 

@@ -52,12 +52,17 @@ func (c *cluster) shutDown(name fsm.NodeName) {
 }
 
 // obey lets every node carry out its orders, and reports whether there were any.
-func (c *cluster) obey() bool {
+func (c *cluster) obey() bool { return c.obeyWhere(func(fsm.Node) bool { return true }) }
+
+func (c *cluster) obeyWhere(isUp func(fsm.Node) bool) bool {
 	view := c.state.View()
 	if view.OperatorCount() == 0 {
 		return false
 	}
 	for n := range view.Nodes() {
+		if !isUp(n) {
+			continue
+		}
 		var reports []fsm.PlacementReport
 		for o := range view.Orders(n.Incarnation) {
 			report := fsm.PlacementReport{Dispatcher: o.Dispatcher, Epoch: o.Epoch}

@@ -65,9 +65,10 @@ func measureTenants(seed uint64) (r TenantResult) {
 }
 
 // addWorker starts a worker under a new name.
-func (w *world) addWorker() {
+func (w *world) addWorker() fsm.NodeName {
 	name := fsm.WorkerName(group, fmt.Sprint("p", w.index))
-	w.must(&fsm.RegisterNode{Node: name, Group: group, LeaseMS: 2_000, ClockClass: fsm.ClockBootRaw, Protocol: 1, BootID: string(name)})
+	w.must(&fsm.RegisterNode{Node: name, Group: group, LeaseMS: leaseMS, ClockClass: fsm.ClockBootRaw, Protocol: 1, BootID: string(name)})
+	return name
 }
 
 // drawTenants gives some random shards a rate within a range, and the others none.

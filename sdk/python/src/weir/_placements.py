@@ -97,6 +97,13 @@ class Placement:
         to_record = ownership.cursors.unrecorded(), ownership.notes.for_heartbeat
         return (stall.reason if stall else "") != sent.stall_reason or to_record != (sent.cursors, sent.notes)
 
+    def works(self) -> bool:
+        """Reports whether the handler has made progress, or has said that it is ready."""
+        if not self.runner:
+            return False
+        ownership = ownership_of(self.runner.shard)
+        return ownership.has_worked or ownership.has_reported_ready
+
     def has_first_lag(self) -> bool:
         """Reports whether the shard has a lag, and this session has carried none for it."""
         if not self.runner or not self.in_running_set:
@@ -150,6 +157,7 @@ class Placements:
         self._min_index = 0
         self._applied = (0, 0)
         self._has_numbers = False  # a handler has reported one for the watermark
+        self._sent_works, self._sent_shards = False, 0  # in the latest heartbeat
         self.leaving = False
         self.newest_token = 0  # that a store has reported
 
@@ -309,7 +317,10 @@ class Placements:
         return pb.PairList(pairs=[pb.Pair(dispatcher=dispatcher, epoch=epoch) for dispatcher, epoch in self._tracked])
 
     def have_urgent_news(self) -> bool:
-        return any(placement.has_urgent_news() for placement in self._visited)
+        """The leader also waits for the first handler that works, and confirms a drain by a heartbeat without shards."""
+        has_begun_to_work = not self._sent_works and any(placement.works() for placement in self._visited)
+        is_emptied = self._sent_shards > 0 and not self._tracked
+        return has_begun_to_work or is_emptied or any(placement.has_urgent_news() for placement in self._visited)
 
     def have_lags_left(self, heartbeat: pb.Heartbeat) -> bool:
         """Reports whether the heartbeat just described had no room for the first lag of some shard."""
@@ -321,7 +332,8 @@ class Placements:
         running = [placement for placement in self._tracked.values() if placement.in_running_set]
         heartbeat.orders_term, heartbeat.orders_index = self._applied
         heartbeat.watchers.CopyFrom(self._tenure.watchers)
-        heartbeat.dispatchers = len(running)
+        heartbeat.dispatchers = self._sent_shards = len(running)
+        heartbeat.works = self._sent_works = any(placement.works() for placement in self._tracked.values())
         heartbeat.set_hash = set_hash(running)
         heartbeat.crews.extend(self._crews(running))
         for placement in sorted(running, key=lambda p: p.progress_sent_at):

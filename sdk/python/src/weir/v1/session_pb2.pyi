@@ -224,7 +224,7 @@ class GoodbyeResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ...) -> None: ...
 
 class Heartbeat(_message.Message):
-    __slots__ = ["crews", "dispatchers", "gate_open", "gate_reason", "highest_generation", "leaving", "newest_ack", "orders_index", "orders_term", "progress", "seq", "set_hash", "traffic", "watchers"]
+    __slots__ = ["crews", "dispatchers", "gate_open", "gate_reason", "highest_generation", "leaving", "newest_ack", "orders_index", "orders_term", "progress", "seq", "set_hash", "traffic", "watchers", "works"]
     CREWS_FIELD_NUMBER: _ClassVar[int]
     DISPATCHERS_FIELD_NUMBER: _ClassVar[int]
     GATE_OPEN_FIELD_NUMBER: _ClassVar[int]
@@ -239,6 +239,7 @@ class Heartbeat(_message.Message):
     SET_HASH_FIELD_NUMBER: _ClassVar[int]
     TRAFFIC_FIELD_NUMBER: _ClassVar[int]
     WATCHERS_FIELD_NUMBER: _ClassVar[int]
+    WORKS_FIELD_NUMBER: _ClassVar[int]
     crews: _containers.RepeatedCompositeFieldContainer[Crew]
     dispatchers: int
     gate_open: bool
@@ -253,7 +254,8 @@ class Heartbeat(_message.Message):
     set_hash: int
     traffic: Traffic
     watchers: Watchers
-    def __init__(self, seq: _Optional[int] = ..., gate_open: bool = ..., gate_reason: _Optional[str] = ..., newest_ack: _Optional[int] = ..., orders_term: _Optional[int] = ..., orders_index: _Optional[int] = ..., set_hash: _Optional[int] = ..., dispatchers: _Optional[int] = ..., highest_generation: _Optional[int] = ..., progress: _Optional[_Iterable[_Union[_dispatchers_pb2.Progress, _Mapping]]] = ..., crews: _Optional[_Iterable[_Union[Crew, _Mapping]]] = ..., leaving: bool = ..., traffic: _Optional[_Union[Traffic, _Mapping]] = ..., watchers: _Optional[_Union[Watchers, _Mapping]] = ...) -> None: ...
+    works: bool
+    def __init__(self, seq: _Optional[int] = ..., gate_open: bool = ..., gate_reason: _Optional[str] = ..., newest_ack: _Optional[int] = ..., orders_term: _Optional[int] = ..., orders_index: _Optional[int] = ..., set_hash: _Optional[int] = ..., dispatchers: _Optional[int] = ..., highest_generation: _Optional[int] = ..., progress: _Optional[_Iterable[_Union[_dispatchers_pb2.Progress, _Mapping]]] = ..., crews: _Optional[_Iterable[_Union[Crew, _Mapping]]] = ..., leaving: bool = ..., traffic: _Optional[_Union[Traffic, _Mapping]] = ..., watchers: _Optional[_Union[Watchers, _Mapping]] = ..., works: bool = ...) -> None: ...
 
 class Hello(_message.Message):
     __slots__ = ["capabilities", "cluster", "incarnation", "node", "protocol", "sink_schemes", "source_schemes", "version"]
