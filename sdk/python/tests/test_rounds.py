@@ -77,6 +77,29 @@ def test_running_handlers_are_visited_only_by_sweeps(loop):
     assert loop.round() == set()
 
 
+@pytest.mark.parametrize("report", [weir.Shard.progress, weir.Shard.ready])
+def test_the_leader_hears_early_that_a_handler_works_and_that_none_is_left(loop, report):
+    def early_heartbeat():
+        loop.time += _placements.MAX_SWEEP_REST
+        loop.round()
+        is_urgent, heartbeat = loop.placements.have_urgent_news(), pb.Heartbeat()
+        loop.placements.describe(heartbeat)
+        return heartbeat if is_urgent else None
+
+    assert early_heartbeat() is None
+    report(loop.shards["3"])
+    assert early_heartbeat().works
+    assert early_heartbeat() is None
+
+    loop.order(pb.ORDER_KIND_STOP, *range(1, SHARDS + 1))
+    while loop.placements.pairs().pairs:
+        loop.round()
+        loop.woken.wait(0.01)
+    last = early_heartbeat()
+    assert (last.dispatchers, last.works) == (0, False)
+    assert early_heartbeat() is None
+
+
 def test_a_stopping_shard_is_followed_until_it_has_ended(loop):
     loop.order(pb.ORDER_KIND_STOP, 3)
     while len(loop.placements.pairs().pairs) == SHARDS:
