@@ -75,7 +75,10 @@ func (p *planner) balance() int {
 
 // mayBalance reports whether balancing may add moves now.
 func (p *planner) mayBalance() bool {
-	return !p.paused && (p.isGroup() || p.ops.moves < p.in.Limits.BalanceMoves)
+	if p.isGroup() {
+		return !p.paused && p.stopRoom() > 0
+	}
+	return !p.paused && p.ops.moves < p.in.Limits.BalanceMoves
 }
 
 func comparePressure(a, b *node) int { return cmp.Compare(a.pressure(), b.pressure()) }

@@ -65,7 +65,7 @@ func (p *planner) relocate(row fsm.Dispatcher, from *node, why string) bool {
 		return false
 	}
 	isDrain := from.number < 0 && !from.shuttingDown // the shards of a worker that is shutting down stop in any case
-	if isDrain && !p.mayStopFor(to.node) {
+	if isDrain && !p.mayDrainTo(to.node) {
 		return false
 	}
 	f := p.feedOf(row)

@@ -329,6 +329,10 @@ func (e *explainer) disadvantageOf(m *member) (code, text string) {
 		return "cooldown", load + ", but the shard has just started or failed"
 	case !e.cooledDown(e.row):
 		return "cooldown", load + ", but the dispatcher has just started or failed, or is in a long write or at a barrier"
+	case e.isGroup() && !m.proven && m.placements > 0:
+		return "move-budget", load + ", but its first shard has yet to show that it works"
+	case e.stopRoom() == 0 || e.windowRoom(m.node) <= 0:
+		return "move-budget", load + ", but the moves that are under way have to end first"
 	case e.moveRoom(m.node) == 0:
 		return "move-budget", load + ", but the budget of moves is used up for now"
 	default:

@@ -13,10 +13,11 @@ type operatorStats struct {
 	movesFrom map[fsm.NodeName]int    // moves by origin, including those that have already stopped there
 	leaving   map[fsm.Incarnation]int // placements that are being stopped, removed or moved away
 	stopping  map[fsm.Incarnation]int // those of them that a move has ordered to stop
-	// stopped counts the shards that moves and resizes are interrupting, and arrivals what they are bringing to each node; see pace.go.
-	// Neither includes a stuck operator, which would hold up all others.
-	stopped  int
-	arrivals map[fsm.Incarnation]int
+	// stopped counts the shards that moves are interrupting, and arrivals what moves and reshards are bringing to each node. reshardedKeys
+	// is the share of the group's keys that its reshards cover, and stoppedKeys the part of it that has stopped. See pace.go.
+	stopped                    int
+	arrivals                   map[fsm.Incarnation]int
+	reshardedKeys, stoppedKeys float64
 	// changes holds, by changefeed name, how many running placements each node will gain or lose.
 	changes map[string]map[fsm.Incarnation]int
 	// running are the oldest moves.
@@ -78,9 +79,6 @@ func (c *operatorStats) add(view *fsm.View, op *fsm.Operator) {
 	if op.StuckAt != 0 && len(c.stuck) < stuckPerPlan {
 		c.stuck = append(c.stuck, *op)
 	}
-	if op.StuckAt == 0 && (op.Kind == fsm.OpMove || op.IsReshard()) {
-		c.addToPace(op)
-	}
 	if op.IsReshard() {
 		c.addReshard(view, op)
 		return
@@ -99,12 +97,12 @@ func (c *operatorStats) add(view *fsm.View, op *fsm.Operator) {
 	}
 }
 
-func (c *operatorStats) addToPace(op *fsm.Operator) {
-	if !op.Warming {
-		c.stopped += len(op.Subjects())
-	}
-	for to := range op.Destinations {
-		c.countArrival(to)
+// countReshard counts a split or a merge that creates some of a group's count shards.
+func (c *operatorStats) countReshard(children int, count uint32, stops bool) {
+	c.reshards++
+	c.reshardedKeys += float64(children) / float64(count)
+	if stops {
+		c.stoppedKeys += float64(children) / float64(count)
 	}
 }
 
@@ -116,7 +114,7 @@ func (c *operatorStats) countArrival(to fsm.Incarnation) {
 }
 
 func (c *operatorStats) addReshard(view *fsm.View, op *fsm.Operator) {
-	c.reshards++
+	c.countReshard(len(op.Children), op.Count, !op.Warming && op.StuckAt == 0)
 	for _, id := range op.Subjects() {
 		if row, _ := view.Dispatcher(id); row.Slot == op.ID && row.Phase != fsm.Absent {
 			c.leaving[row.Incarnation]++
@@ -125,12 +123,19 @@ func (c *operatorStats) addReshard(view *fsm.View, op *fsm.Operator) {
 	}
 	for to := range op.Destinations {
 		c.change(op.Changefeed, to, 1)
+		c.countArrival(to)
 	}
 }
 
 func (c *operatorStats) addMove(op *fsm.Operator) {
 	c.moves++
 	c.countMoveFrom(op.From)
+	if op.StuckAt == 0 { // a stuck move would hold up all others
+		c.countArrival(op.ToIncarnation)
+		if !op.Warming {
+			c.stopped++
+		}
+	}
 	c.change(op.Changefeed, op.ToIncarnation, 1)
 	if !op.Moved {
 		c.leaving[op.FromIncarnation]++

@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"math"
+	"slices"
 
 	"github.com/weir-project/weir/fsm"
 )
@@ -27,9 +28,12 @@ const (
 	workerJoinMS = 3_500
 )
 
-// hasWindow applies rule 2.
-func (p *planner) hasWindow(n *node) bool {
-	return !p.isGroup() || p.ops.arrivals[n.incarnation] < max(1, p.successesOn(n))
+// windowRoom returns how many more arrivals rule 2 allows on a node. A dry run assumes that they all succeed.
+func (p *planner) windowRoom(n *node) int {
+	if !p.isGroup() || p.in.DryRun {
+		return math.MaxInt
+	}
+	return max(1, p.successesOn(n)) - p.ops.arrivals[n.incarnation]
 }
 
 // successesOn counts the node's running placements that have begun since its last failure.
@@ -58,11 +62,25 @@ func (p *planner) stopsAtOnce() int {
 	return max(1, p.shards/stoppedShare)
 }
 
-// stopRoom returns how many more shards rule 3 lets the plan stop.
-func (p *planner) stopRoom() int { return max(0, p.stopsAtOnce()-p.ops.stopped) }
+// stopRoom returns how many more shards rule 3 lets the plan move.
+func (p *planner) stopRoom() int {
+	return max(0, p.stopsAtOnce()-p.ops.stopped-int(math.Ceil(p.ops.stoppedKeys*float64(p.shards))))
+}
 
-// mayStopFor reports whether rule 3 allows a move to a node. If that node warms up first, the rule applies to the handover instead.
-func (p *planner) mayStopFor(to *node) bool { return to.warms || p.stopRoom() > 0 }
+// mayDrainTo reports whether a drain may move one more shard to a node. If that warms up first, rule 3 applies to the handover instead.
+func (p *planner) mayDrainTo(to *node) bool {
+	return to.warms || min(p.stopRoom(), p.windowRoom(to)) > 0
+}
+
+// hasRoomForStep reports whether a resize may begin a step with a share of the keys. Its shards differ in size, so their number would
+// mislead. A step cannot be divided, so a large one runs alone.
+func (p *planner) hasRoomForStep(keys float64) bool {
+	const limit = 1.0/stoppedShare + 1e-9 // the shares are rounded
+	stopped := p.ops.stoppedKeys + float64(p.ops.stopped)/float64(max(p.shards, 1))
+	mayStop := stopped == 0 || stopped+keys <= limit
+	mayWarmUp := p.ops.reshards < warmUpsAtOnce || p.ops.reshardedKeys+keys <= limit
+	return p.room() > 0 && mayStop && mayWarmUp && slices.ContainsFunc(p.nodes, func(n *node) bool { return p.windowRoom(n) > 0 })
+}
 
 // isNewWorker reports whether the node is a worker that may still be waiting for its first share of the shards.
 func (p *planner) isNewWorker(n *node) bool { return p.isGroup() && n.ageMS < p.in.Limits.ColdStartMS }
@@ -86,7 +104,7 @@ func (p *planner) optimizing() bool {
 // moveRoom returns how many more such moves to a node the plan may propose. Those for load are damped by a budget. A worker's first
 // share is not, unless a user has set that budget.
 func (p *planner) moveRoom(to *node) int {
-	room := p.room()
+	room := min(p.room(), p.windowRoom(to))
 	switch {
 	case !p.isGroup():
 		room = min(room, p.in.Limits.BalanceMoves-p.ops.moves)

@@ -94,6 +94,51 @@ func TestAResizeStopsATenthOfTheGroupAtATime(t *testing.T) {
 	}
 }
 
+func TestASplitIntoManyStopsATenthOfTheKeysInEachRound(t *testing.T) {
+	r := settledGroup(t, 40)
+	r.must(&fsm.ResizeGroup{Name: "g", Count: 640})
+	for left := uint32(40); left > 0; {
+		r.round()
+		group, _ := r.s.Group("g")
+		require.InDelta(t, 2.5, left-group.Resizing.Left, 1.5, "one to four shards")
+		left = group.Resizing.Left
+	}
+}
+
+func TestStepsThatWarmUpOverlapButDoNotCoverALargeGroup(t *testing.T) {
+	for _, c := range []struct{ workers, from, to, steps uint32 }{
+		{workers: 50, from: 50, to: 100, steps: 16},
+		{workers: 3, from: 1_200, to: 120, steps: 16},
+		{workers: 3, from: 600, to: 1_200, steps: 60},
+	} {
+		r := newRounds(t)
+		r.must(&fsm.CreateGroup{Name: "g", Count: c.from})
+		for i := range c.workers {
+			r.must(&fsm.RegisterNode{
+				Node: fsm.WorkerName("g", fmt.Sprint(i)), Group: "g", LeaseMS: 2000, ClockClass: fsm.ClockBootRaw, Protocol: 1,
+				Resizable: true, WarmUpMS: 30_000,
+			})
+		}
+		r.pass(5)
+		r.must(&fsm.ResizeGroup{Name: "g", Count: c.to})
+		for range 3 {
+			for _, proposal := range r.place(r.input()).Proposals {
+				r.must(proposal.Command)
+			}
+		}
+		require.EqualValues(t, c.steps, r.s.OperatorCount(), "%+v", c)
+	}
+}
+
+func TestAShutdownIsNotPaced(t *testing.T) {
+	r := settledGroup(t, 120)
+	r.worker("g", "d")
+	r.wait(3_500)
+	require.Equal(t, 1, r.round())
+	r.in.Leaving = func(n fsm.Node) bool { return n.Name != "g/d" }
+	require.Equal(t, []int{119}, r.burst())
+}
+
 func TestAResizeWaitsForItsNewShardsToStartButNotForEver(t *testing.T) {
 	r := settledGroup(t, 20)
 	r.must(&fsm.ResizeGroup{Name: "g", Count: 40})

@@ -14,14 +14,15 @@ const autoResizeEveryMS = 1_000
 // for long writes: a requested step can have hundreds of shards, which might never all be between two transactions.
 func (p *planner) resize() {
 	failure := p.in.View.WarmUpFailureOf(fsm.WarmUpSubject{Group: p.group.ID})
-	if p.group.Status != fsm.ChangefeedRunning || !p.hasReshardRoom() || !p.mayInterrupt() || p.nowMS < warmup.RetryAtMS(&failure) {
+	if p.group.Status != fsm.ChangefeedRunning || !p.mayInterrupt() || p.nowMS < warmup.RetryAtMS(&failure) {
 		return
 	}
 	switch r := p.group.Resizing; {
+	case !p.hasRoomForStep(0):
 	case r.Left > 0:
 		p.paceSuccessors(r.Count)
 		for _, step := range p.resizeSteps() {
-			if !p.hasReshardRoom() || !p.reshard(step, r.Count, "the group is being resized") {
+			if !p.reshard(step, r.Count, "the group is being resized") {
 				return
 			}
 		}
@@ -35,7 +36,7 @@ func (p *planner) resize() {
 	}
 }
 
-// paceSuccessors counts the new shards that have yet to start as stopped, in proportion to their keys. A step's operator ends before that.
+// paceSuccessors counts the new shards that have yet to start as stopped. A step's operator ends before that.
 // One that fails or takes too long no longer counts, so that it does not hold up the other keys.
 func (p *planner) paceSuccessors(count uint32) {
 	starting := 0
@@ -46,7 +47,7 @@ func (p *planner) paceSuccessors(count uint32) {
 			p.ops.countArrival(row.Incarnation)
 		}
 	}
-	p.ops.stopped += (starting*p.shards + int(count) - 1) / int(count)
+	p.ops.stoppedKeys += float64(starting) / float64(count)
 }
 
 // resizeSteps returns the steps that the group's resize still needs.
@@ -55,12 +56,6 @@ func (p *planner) resizeSteps() []fsm.ResizeStep {
 		p.steps = p.in.View.ResizeSteps(&p.group, p.group.Resizing.Count)
 	}
 	return p.steps
-}
-
-// hasReshardRoom needs room on every worker, because a step's new shards go wherever the load is lowest.
-func (p *planner) hasReshardRoom() bool {
-	hasRoom := p.room() > 0 && p.stopRoom() > 0 && p.ops.reshards < max(warmUpsAtOnce, p.stopsAtOnce())
-	return hasRoom && !slices.ContainsFunc(p.nodes, func(n *node) bool { return !p.hasWindow(n) })
 }
 
 // resizeByLoad halves a hot shard, or merges a cold one with its other half. A rate is known only after a whole load window on one
@@ -96,7 +91,7 @@ func (p *planner) reshard(step fsm.ResizeStep, count uint32, why string) bool {
 	if slices.ContainsFunc(step.Sources, unfit) {
 		return true
 	}
-	if p.ops.stopped > 0 && len(step.Sources) > p.stopRoom() { // a step cannot be divided, so a large one runs alone
+	if !p.hasRoomForStep(float64(step.Children) / float64(count)) {
 		return false
 	}
 	command, placed := p.chooseTargets(step, count)
@@ -106,7 +101,7 @@ func (p *planner) reshard(step fsm.ResizeStep, count uint32, why string) bool {
 	}
 	p.proposeReshard(command, why)
 	p.noteInterruption(command.Sources...)
-	return p.hasReshardRoom() && p.mayInterrupt()
+	return p.mayInterrupt()
 }
 
 // chooseTargets returns the command for a step, and how many of its new shards have a worker.
@@ -137,9 +132,6 @@ func (p *planner) chooseTargets(step fsm.ResizeStep, count uint32) (command *fsm
 func (p *planner) proposeReshard(command *fsm.Reshard, why string) {
 	p.propose(command, why)
 	p.slots--
-	p.ops.reshards++
 	warmsUp := func(n *node) bool { return n.warms && slices.Contains(command.Targets, n.name) }
-	if !slices.ContainsFunc(p.nodes, warmsUp) {
-		p.ops.stopped += len(command.Sources)
-	}
+	p.ops.countReshard(len(command.Targets), command.Count, !slices.ContainsFunc(p.nodes, warmsUp))
 }

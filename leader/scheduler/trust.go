@@ -112,11 +112,8 @@ func (p *planner) accepts(f *feed, m *member) bool {
 		p.request(route)
 		return false
 	}
-	if p.in.Limits.ProbeMS == 0 || (p.in.DryRun && m.trust == trusted) {
+	if m.proven || p.in.Limits.ProbeMS == 0 || (p.in.DryRun && m.trust == trusted) {
 		return true
-	}
-	if m.proven {
-		return p.hasWindow(m.node)
 	}
 	if f.IsGroup() && p.isOnTrial(m.node) {
 		p.awaitsProbe = true

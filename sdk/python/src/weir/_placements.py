@@ -317,7 +317,7 @@ class Placements:
         return pb.PairList(pairs=[pb.Pair(dispatcher=dispatcher, epoch=epoch) for dispatcher, epoch in self._tracked])
 
     def have_urgent_news(self) -> bool:
-        """The leader also waits for the first handler that works, and confirms a drain by a heartbeat without shards."""
+        """The leader also waits for the first handler that works, and for the end of a drain."""
         has_begun_to_work = not self._sent_works and any(placement.works() for placement in self._visited)
         is_emptied = self._sent_shards > 0 and not self._tracked
         return has_begun_to_work or is_emptied or any(placement.has_urgent_news() for placement in self._visited)
