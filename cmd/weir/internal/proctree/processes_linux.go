@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
+	"slices"
 	"strconv"
 	"syscall"
 	"time"
@@ -42,6 +44,43 @@ func readProcesses() (processTable, error) {
 		}
 	}
 	return table, nil
+}
+
+// readDescendants returns a table that has at least the descendants of a process. It follows the kernel's lists of children, because
+// watchdogs that stop together would otherwise each read all processes of the others. Not every kernel has those lists, and they can
+// skip a child while a sibling exits, so they count only if a second reading agrees.
+func readDescendants(pid int) (processTable, error) {
+	first, second := processTable{}, processTable{}
+	if first.addChildren(pid) == nil && second.addChildren(pid) == nil && maps.EqualFunc(first, second, slices.Equal) {
+		return first, nil
+	}
+	return readProcesses()
+}
+
+// addChildren adds the descendants of a process. Each thread has its own list.
+func (t processTable) addChildren(pid int) error {
+	tasks := "/proc/" + strconv.Itoa(pid) + "/task/"
+	threads, err := os.ReadDir(tasks)
+	if err != nil {
+		return err
+	}
+	for _, thread := range threads {
+		list, err := os.ReadFile(tasks + thread.Name() + "/children")
+		if err != nil {
+			return err
+		}
+		for id := range bytes.FieldsSeq(list) {
+			child, err := strconv.Atoi(string(id))
+			if err != nil {
+				return err
+			}
+			t[pid] = append(t[pid], child)
+			if err := t.addChildren(child); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // signalDescendants signals parents before their children, so that a script cannot proceed to its next command. It consumes the

@@ -120,7 +120,7 @@ func (t *tree) reap() (empty bool) {
 }
 
 func (*tree) signal(s syscall.Signal) {
-	if table, err := readProcesses(); err == nil { // kill tries again
+	if table, err := readDescendants(os.Getpid()); err == nil { // kill tries again
 		table.signalDescendants(os.Getpid(), s)
 	}
 }
