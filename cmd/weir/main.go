@@ -15,7 +15,6 @@ import (
 	"github.com/weir-project/weir/cmd/weir/internal/cli"
 	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
 	"github.com/weir-project/weir/cmd/weir/internal/dev"
-	"github.com/weir-project/weir/cmd/weir/internal/proctree"
 	"github.com/weir-project/weir/cmd/weir/internal/serve"
 	"github.com/weir-project/weir/fence"
 )
@@ -31,9 +30,6 @@ func run() int {
 	if fence.PlantedFault != "" && os.Getenv(acceptFault) == "" {
 		_, _ = os.Stderr.WriteString("weir: this build is broken on purpose, to test the tests: " + fence.PlantedFault + "; use another one\n")
 		return 2
-	}
-	if proctree.IsWatchdog() {
-		return proctree.Watchdog()
 	}
 	// The handler stays installed until exit, so that a duplicate signal cannot kill a process that has stopped cleanly.
 	ctx, _ := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)

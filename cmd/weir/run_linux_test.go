@@ -197,6 +197,18 @@ wait`
 	}
 }
 
+func TestRunInitializesTheLargePackagesOnlyOnce(t *testing.T) {
+	t.Parallel()
+	cmd := startSingleServer(t).wrapper(t, "jobs", "--", "sh", "-c", "echo started >&2; exec sleep 100")
+	cmd.Env = append(cmd.Environ(), "GODEBUG=inittrace=1")
+	wrapper := process.Launch(t, cmd)
+	wrapper.AwaitOutput(t, "started\n")
+	require.Greater(t, strings.Count(wrapper.Output(), "init os @"), 1, "the watchdogs must be traced too")
+	for _, name := range []string{"weir/api/weirv1", "weir/internal/base/redact", "client_golang/prometheus", "google.golang.org/grpc"} {
+		require.Equal(t, 1, strings.Count(wrapper.Output(), name+" @"), name)
+	}
+}
+
 func TestRunGivesConcurrentCommandsDifferentProcessIDs(t *testing.T) {
 	t.Parallel()
 	needPrograms(t, "unshare")

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math/bits"
 	"math/rand/v2"
-	"os"
 	"strconv"
 	"strings"
 	"time"
@@ -32,7 +31,12 @@ type pidRange struct{ first, size int }
 
 // enterPIDRange reserves a range, and keeps this namespace's new ids inside it for as long as the process lives.
 func enterPIDRange() error {
-	limit, err := readNumber("/proc/sys/kernel/pid_max")
+	maxPID, err := openSetting("/proc/sys/kernel/pid_max", unix.O_RDONLY)
+	if err != nil {
+		return err
+	}
+	limit, err := maxPID.get()
+	_ = unix.Close(int(maxPID))
 	if err != nil {
 		return err
 	}
@@ -40,11 +44,15 @@ func enterPIDRange() error {
 	if err != nil {
 		return err
 	}
+	lastPID, err := openSetting(lastPIDFile, unix.O_RDWR)
+	if err != nil {
+		return err
+	}
 	// The random start keeps a command from taking its predecessor's stale PID file for its own.
-	if err := setLastPID(r.first + rand.N(r.size/2)); err != nil {
+	if err := lastPID.set(r.first + rand.N(r.size/2)); err != nil {
 		return fmt.Errorf("choose the namespace's process ids: %w", err)
 	}
-	go r.confine()
+	go r.confine(lastPID)
 	return nil
 }
 
@@ -84,11 +92,11 @@ func reservePIDRange(limit int) (pidRange, error) {
 
 // confine restarts the ids at the beginning of the range when they near its end. The kernel has no lower limit for ids, so it cannot do
 // that itself. The last quarter of the range absorbs the forks between two checks.
-func (r pidRange) confine() {
+func (r pidRange) confine(lastPID setting) {
 	for previous := 0; ; {
-		last, err := readNumber(lastPIDFile)
+		last, err := lastPID.get()
 		if err == nil && (last < r.first || last >= r.first+r.size*3/4) {
-			_ = setLastPID(r.first) // the next check tries again
+			_ = lastPID.set(r.first) // the next check tries again
 		}
 		wait := busyRangePoll
 		if last == previous {
@@ -99,12 +107,27 @@ func (r pidRange) confine() {
 	}
 }
 
-func setLastPID(pid int) error { return os.WriteFile(lastPIDFile, []byte(strconv.Itoa(pid)), 0) }
+// setting is the descriptor of a number in /proc/sys. Opening the file for each check of a range would cost as much as the rest of it.
+type setting int
 
-func readNumber(path string) (int, error) {
-	text, err := os.ReadFile(path)
+func openSetting(path string, mode int) (setting, error) {
+	fd, err := unix.Open(path, mode|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return 0, fmt.Errorf("choose the namespace's process ids: open %s: %w", path, err)
+	}
+	return setting(fd), nil
+}
+
+func (s setting) get() (int, error) {
+	var text [16]byte
+	n, err := unix.Pread(int(s), text[:], 0)
 	if err != nil {
 		return 0, err
 	}
-	return strconv.Atoi(strings.TrimSpace(string(text)))
+	return strconv.Atoi(strings.TrimSpace(string(text[:n])))
+}
+
+func (s setting) set(n int) error {
+	_, err := unix.Pwrite(int(s), []byte(strconv.Itoa(n)), 0)
+	return err
 }

@@ -1,7 +1,7 @@
 // Package proctree runs a command under a lease, and ends its whole process tree before that lease does. It works only on Linux.
 //
 // The process that holds the lease, the wrapper, can be paused or killed at any time. Each command is therefore the child of a
-// watchdog, which is this executable again, in a session of its own. The wrapper keeps sending it the lease's deadline through a
+// watchdog, which is this executable again, in a session of its own. The wrapper sends it each new deadline of the lease through a
 // pipe. The watchdog kills the tree when the deadline passes or the pipe closes.
 //
 // A process can leave its process group and its session, but not its ancestors, provided that they adopt orphans. Watchdog and
@@ -45,9 +45,3 @@ var ErrExpired = errors.New("the command was killed because its lease was about 
 
 // ErrExitedZero means that the command has exited with status 0.
 var ErrExitedZero = errors.New("the command exited with status 0")
-
-// watchdogName is a watchdog's argument 0. It lacks "weir", so that killing the wrapper by name spares the watchdog.
-const watchdogName = "shard-watchdog"
-
-// IsWatchdog reports whether this process was started as a watchdog. It must then call [Watchdog] and exit.
-func IsWatchdog() bool { return len(os.Args) > 1 && os.Args[0] == watchdogName }

@@ -22,6 +22,3 @@ func (*Wrapper) UsesNamespaces() bool { return false }
 
 // Run always fails.
 func (*Wrapper) Run(context.Context, Command) error { return errPlatform }
-
-// Watchdog returns the exit code of a failure.
-func Watchdog() int { return 1 }

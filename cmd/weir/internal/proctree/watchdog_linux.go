@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -21,8 +20,10 @@ const (
 	resultFD = 3
 	// maxResult keeps that description within a pipe's buffer, since the wrapper reads it only after the watchdog has exited.
 	maxResult = 1000
-	// clockPoll bounds each wait for the deadline, because Go's timers do not count the time for which a machine is suspended.
-	clockPoll = 250 * time.Millisecond
+	// orderSlack covers the difference between two readings of one lease.
+	orderSlack = time.Millisecond
+	// watchdogName is a watchdog's argument 0. It lacks "weir", so that killing the wrapper by name spares the watchdog.
+	watchdogName = "shard-watchdog"
 )
 
 // order is a message from the wrapper. The deadline is absolute, so that a delayed message cannot extend it. Linux has the same
@@ -34,16 +35,35 @@ type order struct {
 
 func (o order) remaining() time.Duration { return -clock.MaxElapsed(o.Deadline, clock.System().Now()) }
 
-// Watchdog is the main function of a watchdog. The exit code 0 certifies that no process of the command outlives it. Without a
+// update returns the order that the watchdog needs now. Each message wakes a process, so that is o unless something has changed. Its
+// deadline may be early by twice orderSlack, and is never late.
+func (o order) update(now clock.Reading, remaining time.Duration, terminate bool) order {
+	early := remaining + clock.MaxElapsed(o.Deadline, now)
+	if o != (order{}) && o.Terminate == terminate && 0 <= early && early <= 2*orderSlack {
+		return o
+	}
+	return order{Deadline: now.Add(remaining - orderSlack), Terminate: terminate}
+}
+
+// A watchdog never reaches main. Go would first initialize all other packages of the executable, such as the database drivers and the
+// API's messages, and each shard and each health check would pay for that with time and memory.
+func init() { //nolint:gochecknoinits // see above
+	if len(os.Args) > 1 && os.Args[0] == watchdogName {
+		os.Exit(runWatchdog())
+	}
+}
+
+// runWatchdog is the main function of a watchdog. The exit code 0 certifies that no process of the command outlives it. Without a
 // command, it only tests its isolation.
-func Watchdog() int {
+func runWatchdog() int {
 	runtime.LockOSThread() // the command dies with the thread that has started it
+	runtime.GOMAXPROCS(1)  // or else each wake-up would rouse a second thread, to look for work
 	syscall.CloseOnExec(resultFD)
 	// A service manager may signal all processes at once. Ignored signals would stay ignored in the command, so they are caught.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
 	err := isolation(os.Args[1]).enter()
 	if err == nil && len(os.Args) > 2 {
-		err = watch(os.Args[2:], readOrders(os.Stdin))
+		err = watch(os.Args[2:], readOrders())
 	}
 	if err != nil {
 		_, _ = fmt.Fprintf(os.NewFile(resultFD, "result"), "%.*s", maxResult, err) // the wrapper may be gone
@@ -52,7 +72,9 @@ func Watchdog() int {
 }
 
 // readOrders closes the channel when the wrapper has exited.
-func readOrders(r io.Reader) <-chan order {
+func readOrders() <-chan order {
+	_ = syscall.SetNonblock(syscall.Stdin, true) // a read that blocks works too, but keeps the only processor for a moment
+	r := os.NewFile(uintptr(syscall.Stdin), "orders")
 	orders := make(chan order)
 	go func() {
 		defer close(orders)
@@ -70,6 +92,10 @@ func watch(args []string, orders <-chan order) error {
 	if current.remaining() <= 0 {
 		return ErrExpired
 	}
+	alarm, err := newAlarm()
+	if err != nil {
+		return err
+	}
 	exits := make(chan os.Signal, 1)
 	signal.Notify(exits, syscall.SIGCHLD)
 	cmd := exec.Command(args[0], args[1:]...) //nolint:noctx,gosec // the user's command, which the loop below ends
@@ -84,9 +110,12 @@ func watch(args []string, orders <-chan order) error {
 			terminating = true
 			t.signal(syscall.SIGTERM)
 		}
+		if err := alarm.set(current.Deadline); err != nil {
+			return err
+		}
 		select {
 		case current = <-orders: // a closed channel yields a deadline in the past
-		case <-time.After(min(current.remaining(), clockPoll)):
+		case <-alarm.rings:
 		case <-exits:
 			// A shell exits at once on SIGTERM, so the grace period continues for its children.
 			if empty := t.reap(); empty || t.exit != nil && !terminating {

@@ -105,15 +105,20 @@ func supervise(ctx context.Context, c Command, watchdog *exec.Cmd, orders *os.Fi
 	go func() { exited <- watchdog.Wait() }()
 	canceled := ctx.Done()
 	var graceEnds time.Time
+	var sent order
 	for {
 		now := clock.System().Now() // read first, so that a pause here can only shorten the deadline
 		remaining := c.Remaining()
 		if !graceEnds.IsZero() {
 			remaining = min(remaining, time.Until(graceEnds))
 		}
-		// A watchdog that gets no order keeps its earlier deadline, so a failure is safe.
-		_ = orders.SetWriteDeadline(time.Now().Add(c.Poll))
-		_ = binary.Write(orders, binary.NativeEndian, order{Deadline: now.Add(remaining), Terminate: !graceEnds.IsZero()})
+		if next := sent.update(now, remaining, !graceEnds.IsZero()); next != sent {
+			// A watchdog that gets no order keeps its earlier deadline, so a failure is safe.
+			_ = orders.SetWriteDeadline(time.Now().Add(c.Poll))
+			if binary.Write(orders, binary.NativeEndian, next) == nil {
+				sent = next
+			}
+		}
 		// A paused watchdog would enforce nothing. Killing it instead would leave the tree to this process, which may be paused next.
 		_ = watchdog.Process.Signal(syscall.SIGCONT)
 		select {
