@@ -83,7 +83,9 @@ func checkReadOnlyServer(t *testing.T, s setup) {
 		account = r.as("worker")
 	}
 	run := s.client.open(account, func(string) {})
-	require.NoError(t, run(owned[0], func(fencedTx) {}))
+	for range 2 { // the second makes a session of PyMySQL busy, which has another hold
+		require.NoError(t, run(owned[0], func(fencedTx) {}))
+	}
 	r.setReadOnly("on")
 	require.Regexp(t, "read-only", run(owned[0], func(fencedTx) {
 		assert.True(t, !inPython(s) && s.isPostgres(), "the function has run on a read-only server, although the hold precedes it")

@@ -28,6 +28,12 @@ from sql_fixtures import async_engine_for, connect, connect_async, django_alias,
 import weir.sql
 import weir.sqlalchemy
 
+# A session that left in the background would shift the numbers of the requests at which the table pauses its owner.
+# Without that, a transaction after a claim enters its session, and one after a commit finds it entered.
+with suppress(ImportError):
+    from weir._sql import mysql_session
+    mysql_session.LINGER = 600
+
 # Any other exception is a bug in this file or in the package, and ends the process.
 EXPECTED = (
     weir.WeirError, weir.NotOwner, psycopg.Error, psycopg2.Error, pymysql.Error, sqlite3.Error,

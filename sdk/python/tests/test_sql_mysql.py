@@ -19,7 +19,7 @@ import weir
 import weir.django
 import weir.sql
 import weir.sqlalchemy
-from weir._sql import statements
+from weir._sql import mysql_session, statements
 from weir.sql import CommitUnknown, RolledBack
 
 weir.django.allow_unfenced_threads()
@@ -150,7 +150,8 @@ def test_an_ignored_error_undoes_only_its_statement_although_the_session_has_no_
 
 
 @pytest.mark.parametrize("autocommit, read_only, added", [(False, False, 2), (True, False, 3), (False, True, 1)])
-def test_the_number_of_round_trips(store, autocommit, read_only, added):
+def test_the_round_trips_of_a_session_that_is_not_busy(store, monkeypatch, autocommit, read_only, added):
+    monkeypatch.setattr(mysql_session, "LINGER", 0)
     link = Link(urlsplit(store.address).netloc.partition("@")[2])
     port = int(link.address.rpartition(":")[2])
     store.db = weir.sql.Database(partial(connect_with, store, port=port, autocommit=autocommit))

@@ -2,7 +2,6 @@
 
 import math
 import re
-import threading
 from abc import ABC, abstractmethod
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, closing, contextmanager, nullcontext, suppress
@@ -60,25 +59,6 @@ class Owner:
     table: TableID = TableID("", 0)  # the fence's, as of the claim
     by_function: bool = False  # see use_functions
     values: dict[str, str] = field(default_factory=dict)
-
-
-class Slots:
-    """Spreads a shard's transactions over its named locks. Two with the same slot merely run in turn."""
-
-    def __init__(self) -> None:
-        self._users = [0] * SLOTS
-        self._lock = threading.Lock()
-
-    @contextmanager
-    def take(self) -> Iterator[int]:
-        with self._lock:
-            slot = self._users.index(min(self._users))
-            self._users[slot] += 1
-        try:
-            yield slot
-        finally:
-            with self._lock:
-                self._users[slot] -= 1
 
 
 class Link(ABC):
@@ -340,14 +320,6 @@ class MySQL(Link):
         if not oldest:
             return "a session that is not a worker's, which an administrator can find in information_schema.innodb_trx"
         return f"a session that is not a worker's (the oldest with row locks: session {oldest})"
-
-    @contextmanager
-    def transacting(self) -> Iterator[None]:
-        slots: Slots = ownership_of(self.shard).attachments.setdefault(Slots, Slots())  # for all of the shard's pools
-        only_first: AbstractContextManager[int] = nullcontext(0)
-        with slots.take() if self.owner.parallel and not self.read_only else only_first as slot:
-            self._values["lock"] = self._lock(self._values["owner_row"], self.shard.token, slot)
-            yield
 
 
 class SQLite(Link):

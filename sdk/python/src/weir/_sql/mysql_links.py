@@ -7,28 +7,20 @@ asks `refusal` before each statement, and passes each error to `note_error`.
 
 import math
 import secrets
-from contextlib import suppress
-from dataclasses import dataclass
+from collections.abc import Iterator
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 
 from weir._errors import WeirError, clip, describe
+from weir._shard import ownership_of
 from weir._sql import mysql_filter, statements as sql
-from weir._sql.dialects import MySQL
+from weir._sql.dialects import SLOTS, MySQL
 from weir._sql.failures import RolledBack, read_only_server, rolled_back
+from weir._sql.mysql_session import Session, Slot
 from weir._sql.sockets import has_input
 
 # Flags of the protocol, for a session's status and for a client's capabilities.
 IN_TRANSACTION, AUTOCOMMIT = 1, 2
 MULTI_STATEMENTS = 1 << 16
-
-
-@dataclass
-class Session:
-    """What the links of one connection share. The server's settings cannot change while it runs."""
-
-    shared: bool  # see Guard
-    has_settings: bool = False
-    survives_timeouts: bool = False
-    loses_xa: bool = False
 
 
 class PyMySQLLink(MySQL):
@@ -56,6 +48,19 @@ class PyMySQLLink(MySQL):
         if not mysql_filter.survives(error.args[0] if error.args else 0, state, self.session.survives_timeouts):
             self.ended = rolled_back(f"the database has rolled back, or may have, after {clip(describe(error), 200)}")
 
+    def _count(self, text: str) -> int:
+        """A cursor would cost about as much as the round trip."""
+        return int(self.connection.query(text))
+
+    @contextmanager
+    def claiming(self) -> Iterator[None]:
+        self.session.leave(self.connection)
+        with super().claiming():
+            yield
+
+    def transacting(self) -> AbstractContextManager[None]:
+        return nullcontext()  # the hold turns autocommit off
+
     def hold(self, idle: float) -> bool:
         if self.is_dirty:  # a session's previous transaction has failed to leave, so the next statement must fail
             self.connection.close()
@@ -65,17 +70,54 @@ class PyMySQLLink(MySQL):
             (rolls_back, loses_xa), = self.query(sql.MYSQL_SETTINGS)
             session.survives_timeouts, session.loses_xa = not int(rolls_back), bool(int(loses_xa))
             session.has_settings = True
-        self._values["locking"] = "LOCK IN SHARE MODE" if self.owner.parallel else "FOR UPDATE"
-        self._values["idle"] = str(math.ceil(idle) or "@@wait_timeout")
-        held = self._begin()
+        if self.read_only:
+            session.leave(self.connection)
+            held = self._begin()
+        else:
+            self._values["locking"] = "LOCK IN SHARE MODE" if self.owner.parallel else "FOR UPDATE"
+            slot = self._choose_slot()
+            self._values["lock"] = slot.lock
+            held = self._hold_again(slot, idle) or self._enter(slot, idle)
         self._is_open = True  # after an error above, the state is unknown, and the connection is discarded
         return held
 
-    def _begin(self) -> bool:
-        """The hold reports its result through the session's status, which saves the round trip of a query.
+    def _choose_slot(self) -> Slot:
+        attached, key = ownership_of(self.shard).attachments, (Slot, self.owner.table.database)
+        slots: list[Slot] = attached.get(key) or attached.setdefault(key, self._read_slots())  # for all of its pools
+        if not self.owner.parallel:
+            return slots[0]
+        own = self.session.slot
+        return own if own and own in slots else min(slots, key=lambda slot: len(slot.users))
+
+    def _read_slots(self) -> list[Slot]:
+        """Saves each transaction the server's hashing."""
+        locks = (self._lock(self._values["owner_row"], self.shard.token, slot) for slot in range(SLOTS))
+        names, = self.query("SELECT ${columns}", columns=", ".join(f"{lock} AS s{n}" for n, lock in enumerate(locks)))
+        return [Slot(self.literal(name)) for name in names]
+
+    def _hold_again(self, slot: Slot, idle: float) -> bool:
+        """Holds in a session that is still entered. After a failure, `_enter` waits for the slot or finds the cause."""
+        session, previous = self.session, self.session.slot
+        if not previous or not session.lingers or session.idle != idle or (slot is not previous and slot.users):
+            return False
+        session.take(slot, idle)
+        self.execute(sql.MYSQL_HOLD_AGAIN, previous=previous.lock)
+        return self._is_held()
+
+    def _enter(self, slot: Slot, idle: float) -> bool:
+        self.session.leave(self.connection)
+        self.session.take(slot, idle)
+        self._values["idle"] = str(math.ceil(idle) or "@@wait_timeout")
+        return self._begin()
+
+    def _is_held(self) -> bool:
+        """A hold reports its result through the session's status, which saves the round trip of a query.
 
         If it fails, it turns autocommit on. That also releases the row, which InnoDB locks even for another token.
         """
+        return bool(self.connection.server_status & (IN_TRANSACTION | AUTOCOMMIT) == IN_TRANSACTION)
+
+    def _begin(self) -> bool:
         if self.read_only:
             self.execute("START TRANSACTION READ ONLY")
             return True
@@ -83,7 +125,7 @@ class PyMySQLLink(MySQL):
         if self.session.shared or self.connection.get_autocommit():
             self.execute("START TRANSACTION")
         self.execute(f"{sql.MYSQL_ENTER} {sql.MYSQL_HOLD}")
-        if self.connection.server_status & (IN_TRANSACTION | AUTOCOMMIT) == IN_TRANSACTION:
+        if self._is_held():
             return True
         if self.query("SELECT ${read_only}")[0][0]:
             raise read_only_server()
@@ -103,7 +145,7 @@ class PyMySQLLink(MySQL):
         return bool(result and (result.unbuffered_active or result.has_next))
 
     def commit(self) -> None:
-        self._finish(sql.MYSQL_COMMIT)
+        self._finish(sql.MYSQL_COMMIT, may_linger=True)
 
     def rollback(self) -> None:
         if self._is_open:
@@ -113,12 +155,14 @@ class PyMySQLLink(MySQL):
     def _roll_back(self) -> None:
         self._finish(sql.MYSQL_ROLLBACK)
 
-    def _finish(self, statement: str) -> None:
+    def _finish(self, statement: str, may_linger: bool = False) -> None:
         self.execute(statement)
         self._is_open = False
         with suppress(Exception):  # the outcome is settled, and a dirty connection is discarded
-            if not self.read_only:
-                self.execute(sql.MYSQL_LEAVE)
+            if may_linger:
+                self.session.leave_after_commit(self.connection)
+            else:
+                self.session.leave(self.connection)
             self.is_dirty = False
 
 
