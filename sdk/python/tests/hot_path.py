@@ -1,7 +1,7 @@
-"""The Python part of `make bench ONLY=hot-path`, which passes a database with the table t."""
+"""The Python part of `make bench ONLY=hot-path`, which passes a database with the table t, and reads the rates."""
 
+import json
 import random
-import statistics
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -12,8 +12,8 @@ from sql_fixtures import connect, made_up_shard
 
 import weir.sql
 
-NAME, DRIVER, URL = sys.argv[1:4]
-ROUNDS, TURN = int(sys.argv[4]), float(sys.argv[5])
+DRIVER, URL = sys.argv[1:3]
+ROUNDS, TURN = int(sys.argv[3]), float(sys.argv[4])
 CLIENTS = 16
 
 
@@ -39,32 +39,24 @@ def rate(clients, call, work):
         return sum(threads.map(loop, range(clients))) / (time.monotonic() - began)
 
 
-def compare(what, work, baseline, variants):
-    for clients in (1, CLIENTS):
-        rounds = [[rate(clients, call, work) for call in (baseline, *variants.values())] for _ in range(ROUNDS + 1)][1:]
-        base = statistics.median(rates[0] for rates in rounds)
-        for column, name in enumerate(variants, 1):
-            ratios = [rates[column] / rates[0] for rates in rounds]
-            title = f"Python, {NAME}, {what}, {clients} at a time, {name}"
-            print(f"{title:72} {statistics.median(ratios):.2f} ({min(ratios):.2f}-{max(ratios):.2f}) of {base:.0f}/s")
-
-
 def main():
     connections = [connect(DRIVER, URL) for _ in range(CLIENTS)]
     shards = [made_up_shard("python", 1 + number, str(number), CLIENTS) for number in range(CLIENTS)]
+    db = weir.sql.Database(partial(connect, DRIVER, URL), CLIENTS)
 
     def plain(client, work):
         with closing(connections[client].cursor()) as cursor:
             work(cursor)
         connections[client].commit()
 
-    def fenced(parallel=False, **options):
-        db = weir.sql.Database(partial(connect, DRIVER, URL), CLIENTS, parallel=parallel)
-        return lambda client, work: db.run(shards[client], work, **options)
+    def fenced(client, work):
+        db.run(shards[client], work)
 
-    variants = {"fenced": fenced()} | ({"parallel": fenced(parallel=True)} if DRIVER == "pymysql" else {})
-    compare("an update", update, plain, variants)
-    compare("a read", read, plain, variants | {"read_only": fenced(read_only=True)})
+    for work in (update, read):
+        for clients in (1, CLIENTS):
+            rounds = [[rate(clients, call, work) for call in (plain, fenced)] for _ in range(ROUNDS + 1)]
+            bases, rates = zip(*rounds)
+            print(json.dumps({"work": work.__name__, "clients": clients, "bases": bases, "rates": rates}))
 
 
 if __name__ == "__main__":

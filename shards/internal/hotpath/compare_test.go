@@ -5,7 +5,6 @@ package hotpath
 import (
 	"flag"
 	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -19,7 +18,7 @@ import (
 )
 
 var (
-	rounds = flag.Int("rounds", 15, "how often the variants take turns")
+	rounds = flag.Int("rounds", 11, "how often the variants take turns")
 	turn   = flag.Duration("turn", 100*time.Millisecond, "the length of one turn")
 )
 
@@ -48,22 +47,18 @@ func rate(b *testing.B, clients int, call operation) float64 {
 	return float64(calls.Load()) / time.Since(began).Seconds()
 }
 
-// compare prints each variant's rate as a ratio to the baseline's in the same round: the median, and the range.
+// compare prints each variant's rate as a ratio to the baseline's in the same round.
 func compare(b *testing.B, title string, clients int, baseline operation, variants ...variant) {
 	var bases []float64
-	ratios := make([][]float64, len(variants))
-	for round := -1; round < *rounds; round++ { // the first opens connections and claims shards
-		base := rate(b, clients, baseline)
-		bases = append(bases, base)
+	rates := make([][]float64, len(variants))
+	for range *rounds + 1 {
+		bases = append(bases, rate(b, clients, baseline))
 		for i, v := range variants {
-			ratios[i] = append(ratios[i], rate(b, clients, v.call)/base)
+			rates[i] = append(rates[i], rate(b, clients, v.call))
 		}
 	}
-	slices.Sort(bases[1:])
 	for i, v := range variants {
-		r := slices.Sorted(slices.Values(ratios[i][1:]))
-		name := fmt.Sprintf("%s, %d at a time, %s", title, clients, v.name)
-		fmt.Printf("%-72s %.2f (%.2f-%.2f) of %.0f/s\n", name, r[len(r)/2], r[0], r[len(r)-1], bases[1+len(r)/2])
+		ofRounds(fmt.Sprintf("%s, %d at a time, %s", title, clients, v.name), rates[i], bases).print()
 	}
 }
 

@@ -3,8 +3,10 @@
 package hotpath
 
 import (
+	"bytes"
 	"context"
 	"database/sql"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -30,31 +32,38 @@ import (
 const rows = 1000
 
 func BenchmarkPostgreSQL(b *testing.B) {
-	postgres("PostgreSQL", "").measure(b, start(b, database.PostgreSQL))
+	s := postgres("PostgreSQL", "")
+	at := start(b, database.PostgreSQL)
+	s.measure(b, at, "psycopg", "psycopg2")
+	b.Run("native", func(b *testing.B) { s.measureNative(b, s.address(at)+fmt.Sprint("&pool_max_conns=", manyClients)) })
 }
 
 func BenchmarkPgBouncer(b *testing.B) {
+	s := postgres("PgBouncer", "&default_query_exec_mode=exec")
 	at := start(b, database.PostgreSQL)
 	at.Port = process.PgBouncer(b, at.Port, at.User, "pool_mode = transaction", "log_connections = 0", "log_disconnections = 0")
-	pooled := postgres("PgBouncer", "&default_query_exec_mode=exec")
-	pooled.python = []string{"psycopg2"} // psycopg prepares statements
-	pooled.measure(b, at)
+	plain, wrapped := s.open(b, at)
+	s.prepare(b, plain)
+	update := s.exec(updateRow)
+	compare(b, s.name+", one update", manyClients, unfenced(plain, update), variant{"wrapped", s.fenced(wrapped, update, manyClients)})
 }
 
-func BenchmarkMySQL(b *testing.B) { mysql("MySQL").measure(b, start(b, database.MySQL)) }
+func BenchmarkMySQL(b *testing.B) { mysql("MySQL").measure(b, start(b, database.MySQL), "pymysql") }
 
-func BenchmarkMariaDB(b *testing.B) { mysql("MariaDB").measure(b, start(b, database.MariaDB)) }
+func BenchmarkMariaDB(b *testing.B) {
+	mysql("MariaDB").measure(b, start(b, database.MariaDB), "pymysql")
+}
 
 func postgres(name, parameters string) *store {
 	address := func(at database.Database) string { return at.URL() + parameters }
-	return &store{name: name, driver: "pgx", wrap: shardpgx.Open, address: address, parameter: "$1", python: []string{"psycopg", "psycopg2"}}
+	return &store{name: name, driver: "pgx", wrap: shardpgx.Open, address: address, parameter: "$1"}
 }
 
 func mysql(name string) *store {
 	address := func(at database.Database) string {
 		return fmt.Sprintf("%s@tcp(%s)/%s?interpolateParams=true", at.User, at.Address(), at.Name)
 	}
-	return &store{name: name, driver: "mysql", wrap: shardmysql.Open, address: address, parameter: "?", python: []string{"pymysql"}}
+	return &store{name: name, driver: "mysql", wrap: shardmysql.Open, address: address, parameter: "?"}
 }
 
 func start(b *testing.B, kind database.Kind) database.Database {
@@ -70,7 +79,6 @@ type store struct {
 	name, driver, parameter string
 	address                 func(database.Database) string
 	wrap                    func(address string) (*sql.DB, error)
-	python                  []string
 
 	owned []*shards.Shard
 }
@@ -90,23 +98,21 @@ func (s *store) read(ctx context.Context, tx *sql.Tx) error {
 	return tx.QueryRowContext(ctx, "SELECT n FROM t WHERE id = "+s.parameter, rand.IntN(rows)).Scan(new(int))
 }
 
-func (s *store) measure(b *testing.B, at database.Database) {
+func (s *store) measure(b *testing.B, at database.Database, pythonDrivers ...string) {
 	plain, wrapped := s.open(b, at)
 	s.prepare(b, plain)
 	update, insert := s.exec(updateRow), s.exec("INSERT INTO log (n) SELECT ")
 	row := func(what string, fn work, more ...variant) {
 		b.Run(what, func(b *testing.B) {
-			compare(b, s.name+", "+what, manyClients, unfenced(plain, fn), append([]variant{
-				{"wrapped", s.fenced(wrapped, fn, manyClients)},
-				{"wrapped, one shard", s.fenced(wrapped, fn, 1)},
-			}, more...)...)
+			variants := append([]variant{{"wrapped", s.fenced(wrapped, fn, manyClients)}}, more...)
+			compare(b, s.name+", "+what, manyClients, unfenced(plain, fn), variants...)
 		})
 	}
-	var xa []variant
+	updates := []variant{{"wrapped, one shard", s.fenced(wrapped, update, 1)}}
 	if s.driver == "mysql" {
-		xa = append(xa, variant{"wrapped, XA", s.fenced(wrapped, update, manyClients, shardsql.XA())})
+		updates = append(updates, variant{"wrapped, XA", s.fenced(wrapped, update, manyClients, shardsql.XA())})
 	}
-	row("one update", update, xa...)
+	row("one update", update, updates...)
 	row("one read", s.read, variant{"wrapped, ReadOnly", s.fenced(wrapped, s.read, manyClients, shardsql.ReadOnly())})
 	row("four statements", func(ctx context.Context, tx *sql.Tx) error {
 		return errors.Join(s.read(ctx, tx), s.read(ctx, tx), update(ctx, tx), insert(ctx, tx))
@@ -116,17 +122,25 @@ func (s *store) measure(b *testing.B, at database.Database) {
 		compare(b, s.name+", one update, 1 ms away", 1, unfenced(plain, update),
 			variant{"wrapped", s.fenced(wrapped, update, 1)})
 	})
-	if s.driver == "pgx" {
-		b.Run("native", func(b *testing.B) { s.measureNative(b, s.address(at)+fmt.Sprint("&pool_max_conns=", manyClients)) })
+	for _, driver := range pythonDrivers {
+		b.Run(driver, func(b *testing.B) { s.measurePython(b, driver, at) })
 	}
-	for _, driver := range s.python {
-		b.Run(driver, func(b *testing.B) {
-			const sdk = "../../../sdk/python"
-			cmd := exec.Command("/usr/bin/python3", "-B", sdk+"/tests/hot_path.py", s.name+" with "+driver, driver, at.URL(),
-				fmt.Sprint(*rounds), fmt.Sprint(turn.Seconds()))
-			cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), "PYTHONPATH="+sdk+"/src"), os.Stdout, os.Stderr
-			require.NoError(b, cmd.Run())
-		})
+}
+
+func (s *store) measurePython(b *testing.B, driver string, at database.Database) {
+	const sdk = "../../../sdk/python"
+	cmd := exec.Command("/usr/bin/python3", "-B", sdk+"/tests/hot_path.py", driver, at.URL(), fmt.Sprint(*rounds), fmt.Sprint(turn.Seconds()))
+	cmd.Env, cmd.Stderr = append(os.Environ(), "PYTHONPATH="+sdk+"/src"), os.Stderr
+	output, err := cmd.Output()
+	require.NoError(b, err)
+	for line := range bytes.Lines(output) {
+		var m struct {
+			Work         string
+			Clients      int
+			Bases, Rates []float64
+		}
+		require.NoError(b, json.Unmarshal(line, &m))
+		ofRounds(fmt.Sprintf("Python, %s with %s, one %s, %d at a time", s.name, driver, m.Work, m.Clients), m.Rates, m.Bases).print()
 	}
 }
 
