@@ -12,7 +12,7 @@ from sql_fixtures import SERVERS, made_up_shard
 import weir
 import weir.sql
 from weir._shard import ownership_of
-from weir._sql import statements
+from weir._sql import mysql_session, statements
 
 
 def test_the_statements_are_those_of_the_format():
@@ -91,6 +91,26 @@ def test_a_lost_connection_is_retried_and_reported(store):
     store.db.poll(shard, step)
     assert stalls[-1].reason == "SHARD_DATABASE_WAIT"
     assert (store.values(), shard.load, ownership_of(shard).stall()) == ([len(stalls)], 3, None)
+
+
+@pytest.mark.parametrize("store", SERVERS, indirect=True)
+@pytest.mark.parametrize("error", [KeyError, KeyboardInterrupt])
+def test_an_unread_response_to_a_hold_does_not_pass_for_the_next_one(store, monkeypatch, error):
+    """The cursor is created while the hold is under way."""
+    def fail(_):
+        raise error
+
+    monkeypatch.setattr(mysql_session, "LINGER", 600)
+    stale = store.shard(1)
+    for value in (1, 2):
+        store.write(stale, value)
+    with monkeypatch.context() as patch:
+        patch.setattr(store.db, "_handle", fail)
+        pytest.raises(error, store.write, stale, 3)
+    store.plain(f"UPDATE weir_shard_fence SET epoch = 2 WHERE changefeed = '{store.group}'")
+    with pytest.raises(weir.NotOwner), store.db.transaction(stale):
+        pytest.fail("the block has begun")
+    assert store.values() == [1, 2]
 
 
 def test_a_database_that_has_lost_the_claim_ends_the_ownership(store):

@@ -16,13 +16,14 @@ from sql_fixtures import connect, engine_for
 import weir
 import weir.sql
 import weir.sqlalchemy
-from weir._sql import mysql_session, statements
+from weir._sql import mysql_links, mysql_session, statements
+from weir._sql.mysql_prepared import STMT_EXECUTE
 from weir.sql import CommitUnknown, RolledBack
 from weir.testing import eventually
 
 pytestmark = pytest.mark.parametrize("store", ["pymysql", "pymysql with autocommit"], indirect=True)
 
-HOLD_AGAIN = "SET autocommit = IF(RELEASE_LOCK"
+HOLD_AGAIN = "the prepared hold, with its GET_LOCK"
 SETTINGS = "SELECT CONNECTION_ID(), @@wait_timeout, @@autocommit"
 
 
@@ -38,8 +39,18 @@ def parallel(request):
 
 
 class Recording(pymysql.Connection):
+    """Lists its requests in `sent`, and calls `after` once the server has responded to one."""
+
+    def _execute_command(self, command, sql):
+        text = sql if isinstance(sql, str) else sql.decode("latin-1")
+        self.sent.append(HOLD_AGAIN if command == STMT_EXECUTE else text)
+        super()._execute_command(command, sql)
+
+    def _read_ok_packet(self):
+        super()._read_ok_packet()
+        self.after(self.sent[-1])
+
     def query(self, sql, unbuffered=False):
-        self.sent.append(sql)
         result = super().query(sql, unbuffered)
         self.after(sql)
         return result
@@ -63,7 +74,7 @@ class Worker:
         for shard in shards * 3:
             self.db.run(shard, lambda _: None)
         connection = self.connections[-1]
-        assert connection.sent[-2].startswith(HOLD_AGAIN)
+        assert connection.sent[-2] == HOLD_AGAIN
         connection.sent.clear()
         return connection
 
@@ -102,7 +113,7 @@ def test_the_hold_is_the_only_added_round_trip_also_between_shards(store, worker
     for value, shard in enumerate((first, first, second)):
         connection.sent.clear()
         worker.write(shard, value)
-        assert connection.sent[1:] == [store.insert(value), statements.MYSQL_COMMIT]
+        assert connection.sent == [HOLD_AGAIN, store.insert(value), statements.MYSQL_COMMIT]
     assert (holder(store, first), holder(store, second)) == (None, connection.thread_id())
     assert is_unlocked(store)
     assert store.values() == [0, 1, 2]
@@ -115,7 +126,7 @@ def test_each_transaction_checks_the_row_and_a_failed_check_releases_it(store, w
     connection.after = lambda sql: "GET_LOCK" in sql and unlocked.append(is_unlocked(store))
     store.plain(f"UPDATE weir_shard_fence SET {change} WHERE {owner_row(store)}")
     pytest.raises(weir.NotOwner, worker.write, shard, 1)
-    assert connection.sent[0].startswith(HOLD_AGAIN)
+    assert connection.sent[0] == HOLD_AGAIN
     assert (unlocked, holder(store, shard), store.values()) == ([True, True], None, [])
 
 
@@ -124,20 +135,27 @@ def test_a_successor_fences_a_shard_whose_session_has_moved_on(store, worker):
     connection = worker.make_busy(stale, other)
     store.write(store.shard(3, "0"), 3)
     pytest.raises(weir.NotOwner, worker.write, stale, 1)
-    assert connection.sent[0].startswith(HOLD_AGAIN)
+    assert connection.sent[0] == HOLD_AGAIN
     worker.write(other, 2)
     assert (store.values(), worker.connections) == ([2, 3], [connection])
 
 
-def test_a_takeover_during_a_transaction(store, worker):
-    stale = store.shard(1)
+@pytest.mark.parametrize("level", ["READ COMMITTED", "REPEATABLE READ"])
+def test_a_takeover_during_a_transaction(store, parallel, level):
+    def at_level():
+        connection = store.connect()
+        connection.query(f"SET SESSION TRANSACTION ISOLATION LEVEL {level}")
+        return connection
+
+    stale, worker = store.shard(1), Worker(store, at_level, parallel)
     connection = worker.make_busy(store.shard(2, "1"), stale)
     with pytest.raises((pymysql.Error, RolledBack)), worker.db.transaction(stale) as cursor:
-        assert connection.sent[0].startswith(HOLD_AGAIN)
+        assert connection.sent[0] == HOLD_AGAIN
         assert not is_unlocked(store)
         cursor.execute(store.insert(1))
         store.write(store.shard(3), 3)
-    pytest.raises(weir.NotOwner, worker.write, stale, 2)
+    with closing(worker.db):
+        pytest.raises(weir.NotOwner, worker.write, stale, 2)
     assert store.values() == [3]
 
 
@@ -147,6 +165,28 @@ def test_a_takeover_from_a_worker_that_is_paused_between_transactions(store, wor
     store.write(store.shard(2), 2)
     pytest.raises(weir.NotOwner, worker.write, stale, 1)
     assert store.values() == [2]
+
+
+def test_names_and_tokens_reach_the_prepared_hold_unchanged(store, worker):
+    name = "it's 100% ${token} \\ ü" + "x" * 150
+    shard = store.shard(2**62 + 1, name, 0, cluster="ü")
+    connection = worker.make_busy(shard)
+    worker.write(shard, 1)
+    assert len(connection.sent) == 3
+    store.plain(f"UPDATE weir_shard_fence SET epoch = epoch + 1 WHERE changefeed = '{store.group}'")
+    pytest.raises(weir.NotOwner, worker.write, shard, 2)
+    assert store.values() == [1]
+
+
+def test_a_server_that_prepares_no_further_statement_only_costs_round_trips(store, worker, monkeypatch):
+    def refuse(*_):
+        raise pymysql.OperationalError(1461, "Can't create more than max_prepared_stmt_count statements")
+
+    monkeypatch.setattr(mysql_links, "Prepared", refuse)
+    shard = store.shard(1)
+    for value in range(4):
+        worker.write(shard, value)
+    assert (store.values(), len(worker.connections)) == ([0, 1, 2, 3], 1)
 
 
 def test_a_killed_session_is_replaced(store, worker):
@@ -188,6 +228,14 @@ def test_a_block_that_has_released_the_named_lock_does_not_hide_the_next_one(sto
     connection = worker.make_busy(shard)
     worker.db.run(shard, lambda cursor: cursor.execute("SELECT RELEASE_ALL_LOCKS()"))
     assert worker.db.run(shard, lambda _: holder(store, shard)) == connection.thread_id()
+
+
+def test_unique_checks_that_a_function_has_turned_off_are_on_in_the_next_transaction(store, worker):
+    shard, function = store.shard(1), f"f{store.group}()"
+    store.plain(f"CREATE FUNCTION {function} RETURNS int DETERMINISTIC BEGIN SET unique_checks = 0; RETURN 1; END")
+    worker.make_busy(shard)
+    worker.db.run(shard, lambda cursor: cursor.execute(f"SELECT {function}"))
+    assert worker.db.run(shard, lambda cursor: cursor.execute("SELECT 1 FROM DUAL WHERE @@unique_checks")) == 1
 
 
 def test_a_read_and_a_claim_get_the_settings_of_the_application(store, worker):

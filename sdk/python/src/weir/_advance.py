@@ -1,18 +1,28 @@
 """A shard's number for the watermark. That never goes back, so it must not pass work that is then rolled back."""
 
-from collections.abc import Iterator
-from contextlib import contextmanager
 from contextvars import ContextVar
+
+from weir._contexts import without
 
 
 class Held:
-    """The number that waits for the commit of one transaction."""
+    """Surrounds a transaction, which has committed unless the block raises. Its number waits for that commit."""
 
-    def __init__(self, reached: "Reached", outer: "Held | None") -> None:
+    def __init__(self, reached: "Reached") -> None:
         self.reached = reached
         self.number = 0
         self.is_open = True
-        self._outer = outer
+        self._outer = reached._innermost()
+
+    def __enter__(self) -> "Held":
+        _own.set((*_own.get(), self))
+        return self
+
+    def __exit__(self, raised: object, *_: object) -> None:
+        if self.number and not raised:
+            self.commit()
+        self.is_open = False
+        _own.set(without(_own.get(), self))
 
     def commit(self) -> None:
         """The number of a nested transaction also waits for the outer one."""
@@ -42,16 +52,7 @@ class Reached:
             target.number = number
 
     def _innermost(self) -> Held | None:
-        return next((held for held in reversed(_own.get()) if held.reached is self and held.is_open), None)
-
-    @contextmanager
-    def holding(self) -> Iterator[Held]:
-        """Surrounds a transaction, which has committed unless the block raises."""
-        held = Held(self, self._innermost())
-        _own.set((*_own.get(), held))
-        try:
-            yield held
-            held.commit()
-        finally:
-            held.is_open = False
-            _own.set(tuple(other for other in _own.get() if other is not held))
+        for held in reversed(_own.get()):
+            if held.reached is self and held.is_open:
+                return held
+        return None

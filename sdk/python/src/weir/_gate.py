@@ -4,6 +4,8 @@ import threading
 from collections.abc import Callable
 from contextvars import ContextVar
 
+from weir._contexts import without
+
 
 class Writer:
     """One transaction inside a gate."""
@@ -52,6 +54,6 @@ class WriteGate:
         with self._lock:
             self.unsettled |= not writer.settled
             self.writers.remove(writer)
-        _own.set(tuple(other for other in _own.get() if other is not writer))
+        _own.set(without(_own.get(), writer))
         if self.is_closed:
             self._notify()

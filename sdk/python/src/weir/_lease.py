@@ -3,6 +3,7 @@
 import math
 import time
 from collections.abc import Callable
+from functools import partial
 
 from weir.v1.session_pb2 import Ack
 
@@ -12,9 +13,7 @@ CLOCK_CLASS = 2
 # The most by which one clock of that class may outrun another.
 DRIFT = 1.25
 
-
-def now() -> float:
-    return time.clock_gettime(CLOCK)
+now: Callable[[], float] = partial(time.clock_gettime, CLOCK)
 
 
 class IncarnationEnded(Exception):

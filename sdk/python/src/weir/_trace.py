@@ -1,10 +1,12 @@
 """Wraps each fenced transaction in the context manager of `Config.trace`."""
 
 from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, contextmanager, nullcontext
+from contextlib import AbstractContextManager, contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
+
+from weir._contexts import NOTHING
 
 if TYPE_CHECKING:
     from weir._shard import Shard
@@ -47,7 +49,7 @@ def labeled(kind: str, name: str = "", period: float = 0.0) -> Iterator[Transact
 
 
 def traced(tracer: Tracer | None, shard: "Shard") -> AbstractContextManager[None]:
-    return _traced(tracer, shard) if tracer else nullcontext()
+    return _traced(tracer, shard) if tracer else NOTHING
 
 
 @contextmanager

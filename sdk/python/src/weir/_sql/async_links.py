@@ -29,6 +29,9 @@ class _Autocommit:
 
 
 class AsyncPsycopgLink(PsycopgLink):
+    def send_hold(self, idle: float) -> None:
+        """Leaves that to `hold`, since taking the driver's lock twice would cost more than it saves."""
+
     def _begin_with(self, text: str) -> int:
         async def begin() -> int:
             async with self.connection.lock:

@@ -4,10 +4,11 @@ import math
 import re
 from abc import ABC, abstractmethod
 from collections.abc import Iterator, Sequence
-from contextlib import AbstractContextManager, closing, contextmanager, nullcontext, suppress
+from contextlib import AbstractContextManager, closing, contextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
+from weir._contexts import NOTHING
 from weir._errors import WeirError, describe
 from weir._shard import Loss, Shard, ownership_of
 from weir._sql import statements as sql
@@ -59,6 +60,7 @@ class Owner:
     table: TableID = TableID("", 0)  # the fence's, as of the claim
     by_function: bool = False  # see use_functions
     values: dict[str, str] = field(default_factory=dict)
+    last_hold: tuple[object, str] = (None, "")  # on PostgreSQL: its text, and what that depends on
 
 
 class Link(ABC):
@@ -75,13 +77,16 @@ class Link(ABC):
     def __init__(self, connection: Any, owner: Owner, read_only: bool = False) -> None:
         self.connection = connection
         self.shard = owner.shard
-        self.owner_row = f"{self.shard.group}/{self.shard.name}"
         self.owner = owner
         self.read_only = read_only  # such a transaction holds nothing, except on SQLite
-        self._values = dict(owner.values)
+        self._values = owner.values  # which all of its links share, so a link's own values need a copy
         if not self._values:
             self._describe(owner.shard)
-            owner.values = dict(self._values)
+            owner.values = self._values
+
+    @property
+    def owner_row(self) -> str:
+        return f"{self.shard.group}/{self.shard.name}"
 
     def _describe(self, shard: Shard) -> None:
         tenure = ownership_of(shard).tenure
@@ -148,6 +153,9 @@ class Link(ABC):
     def transacting(self) -> AbstractContextManager[None]:
         """Surrounds a transaction, so that no statement in it commits by itself."""
 
+    def send_hold(self, idle: float) -> None:
+        """May precede `hold`, so that the worker creates the block's cursor while it would wait for the server."""
+
     @abstractmethod
     def hold(self, idle: float) -> bool:
         """Begins a transaction, and protects the owner row if it still has the token."""
@@ -193,7 +201,7 @@ def _other_session(row: Row, session: str) -> str:
 
 def attribute(connection: Any, name: str, value: object) -> AbstractContextManager[None]:
     """Sets an attribute for a while. After an error it is restored only if it can be, so that the error survives."""
-    return nullcontext() if getattr(connection, name) == value else _changed(connection, name, value)
+    return NOTHING if getattr(connection, name) == value else _changed(connection, name, value)
 
 
 @contextmanager
@@ -257,15 +265,22 @@ class PostgreSQL(Link):
         return "" if installed else obstacle
 
     def hold(self, idle: float) -> bool:
-        statement = sql.POSTGRES_HOLD_BY_FUNCTION if self.owner.by_function else sql.POSTGRES_HOLD
-        if self.read_only:
-            statement = "SELECT set_config('transaction_read_only', 'on', true)"
         try:
-            return self._begin_with(self.expand(statement, idle=f"'{math.ceil(idle * 1000)}'")) > 0
+            return self._begin_with(self._hold_text(idle)) > 0
         except Exception as error:
             if sql_state(error) == "WR001":
                 return False
             raise
+
+    def _hold_text(self, idle: float) -> str:
+        if self.read_only:
+            return "SELECT set_config('transaction_read_only', 'on', true)"
+        statement = sql.POSTGRES_HOLD_BY_FUNCTION if self.owner.by_function else sql.POSTGRES_HOLD
+        inputs, text = self.owner.last_hold
+        if inputs != (statement, idle):
+            text = self.expand(statement, idle=f"'{math.ceil(idle * 1000)}'")
+            self.owner.last_hold = (statement, idle), text
+        return text
 
     def _begin_with(self, text: str) -> int:
         """Begins a transaction with a query, and returns its number of rows."""

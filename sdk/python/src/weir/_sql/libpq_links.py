@@ -9,6 +9,8 @@ from weir._sql.sockets import has_input
 
 # libpq's status of a session that runs no statement: outside a transaction, and inside one that has not failed.
 PQTRANS_IDLE, PQTRANS_INTRANS = 0, 2
+# Its status of a query that has succeeded.
+PGRES_TUPLES_OK = 2
 
 
 class LibpqLink(PostgreSQL):
@@ -29,25 +31,36 @@ class LibpqLink(PostgreSQL):
 
 
 class PsycopgLink(LibpqLink):
+    _is_sent = False  # the hold, whose response is still unread
+
     def _can_commit(self) -> bool:
         """In a pipeline, the status is that of the last synchronization."""
         pgconn = self.connection.pgconn
         return pgconn.transaction_status == PQTRANS_INTRANS and not pgconn.pipeline_status
 
+    def send_hold(self, idle: float) -> None:
+        with self.connection.lock:
+            self._send(self._hold_text(idle))
+
     def _begin_with(self, text: str) -> int:
         with self.connection.lock:
             return int(self.connection.wait(self._beginning(text)))
 
-    def _beginning(self, text: str) -> Generator[Any, Any, int]:
+    def _send(self, text: str) -> None:
         """Sends the driver's own BEGIN, which has the connection's isolation settings, in one message with the text."""
-        psycopg = sys.modules["psycopg"]
         pgconn = self.connection.pgconn
         query = text.encode("ascii")
         if pgconn.transaction_status == PQTRANS_IDLE:  # a pool's listener may have begun the transaction
             query = self.connection._get_tx_start_command() + b"; " + query
         pgconn.send_query(query)
-        results = yield from psycopg.generators.execute(pgconn)
-        for result in results:
-            if result.status == psycopg.pq.ExecStatus.FATAL_ERROR:
-                raise psycopg.errors.error_from_result(result, encoding=self.connection.info.encoding)
-        return int(results[-1].ntuples)
+        self._is_sent = True
+
+    def _beginning(self, text: str) -> Generator[Any, Any, int]:
+        psycopg = sys.modules["psycopg"]
+        if not self._is_sent:
+            self._send(text)
+        self._is_sent = False
+        last = (yield from psycopg.generators.execute(self.connection.pgconn))[-1]
+        if last.status != PGRES_TUPLES_OK:  # the server runs no statement after one that has failed
+            raise psycopg.errors.error_from_result(last, encoding=self.connection.info.encoding)
+        return int(last.ntuples)

@@ -54,6 +54,8 @@ def may_end(text: str, several: bool) -> str:
     `several` says whether the session accepts more than one statement in a text. Where those begin depends on its
     sql_mode, so the text must then be safe under every mode.
     """
+    if not (several and ";" in text) and text.partition(" ")[0].lower() in _HARMLESS:
+        return ""
     for lexer in _LEXERS if "\\" in text else _LEXERS[:1]:
         if word := _first_refused(text, lexer, several and ";" in text):
             return word

@@ -8,13 +8,15 @@ asks `refusal` before each statement, and passes each error to `note_error`.
 import math
 import secrets
 from collections.abc import Iterator
-from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
+from contextlib import AbstractContextManager, contextmanager, suppress
 
+from weir._contexts import NOTHING
 from weir._errors import WeirError, clip, describe
-from weir._shard import ownership_of
+from weir._shard import Shard, ownership_of
 from weir._sql import mysql_filter, statements as sql
 from weir._sql.dialects import SLOTS, MySQL
 from weir._sql.failures import RolledBack, read_only_server, rolled_back
+from weir._sql.mysql_prepared import LONGLONG, TOO_MANY_STATEMENTS, VAR_STRING, Prepared, encode
 from weir._sql.mysql_session import Session, Slot
 from weir._sql.sockets import has_input
 
@@ -29,6 +31,11 @@ class PyMySQLLink(MySQL):
     session: Session  # from the guard
     ended: RolledBack | None = None  # says why the transaction may have been rolled back
     _is_open = False
+    _is_sent = False  # the short hold, whose response is still unread
+
+    def _describe(self, shard: Shard) -> None:
+        super()._describe(shard)
+        self._values["locking"] = "LOCK IN SHARE MODE" if self.owner.parallel else "FOR UPDATE"
 
     def refusal(self, text: str) -> RolledBack | None:
         if word := mysql_filter.may_end(text, bool(self.connection.client_flag & MULTI_STATEMENTS)):
@@ -59,25 +66,32 @@ class PyMySQLLink(MySQL):
             yield
 
     def transacting(self) -> AbstractContextManager[None]:
-        return nullcontext()  # the hold turns autocommit off
+        return NOTHING  # the hold turns autocommit off
+
+    def send_hold(self, idle: float) -> None:
+        """Sends the short hold if the session is still entered, and need not wait for the slot."""
+        session, previous = self.session, self.session.slot
+        if self.read_only or not previous or not session.lingers or session.idle != idle:
+            return
+        slot = self._choose_slot()
+        if slot is not previous and slot.users:
+            return
+        if hold := session.holds.get(self.owner.parallel) or self._prepare_hold():
+            self.is_dirty = self._is_sent = True
+            session.take(slot, idle)
+            hold.send(self.connection, previous.encoded_lock + slot.encoded_lock + slot.encoded_row)
 
     def hold(self, idle: float) -> bool:
-        if self.is_dirty:  # a session's previous transaction has failed to leave, so the next statement must fail
-            self.connection.close()
-        self.is_dirty = True
-        session = self.session
-        if not session.has_settings:
-            (rolls_back, loses_xa), = self.query(sql.MYSQL_SETTINGS)
-            session.survives_timeouts, session.loses_xa = not int(rolls_back), bool(int(loses_xa))
-            session.has_settings = True
-        if self.read_only:
-            session.leave(self.connection)
-            held = self._begin()
+        """If the short hold fails, the full one waits for the slot, or finds the cause."""
+        if self._is_sent:
+            self._is_sent = False
+            Prepared.receive(self.connection)
+            held = self._is_held() or self._enter(idle)
         else:
-            self._values["locking"] = "LOCK IN SHARE MODE" if self.owner.parallel else "FOR UPDATE"
-            slot = self._choose_slot()
-            self._values["lock"] = slot.lock
-            held = self._hold_again(slot, idle) or self._enter(slot, idle)
+            if self.is_dirty:  # a session's previous transaction has failed to leave, so the next statement must fail
+                self.connection.close()
+            self.is_dirty = True
+            held = self._enter(idle)
         self._is_open = True  # after an error above, the state is unknown, and the connection is discarded
         return held
 
@@ -93,21 +107,31 @@ class PyMySQLLink(MySQL):
         """Saves each transaction the server's hashing."""
         locks = (self._lock(self._values["owner_row"], self.shard.token, slot) for slot in range(SLOTS))
         names, = self.query("SELECT ${columns}", columns=", ".join(f"{lock} AS s{n}" for n, lock in enumerate(locks)))
-        return [Slot(self.literal(name)) for name in names]
+        cluster = ownership_of(self.shard).tenure.cluster
+        row = encode(self.owner_row.encode().hex(), cluster.encode().hex(), self.shard.token)
+        return [Slot(name, row) for name in names]
 
-    def _hold_again(self, slot: Slot, idle: float) -> bool:
-        """Holds in a session that is still entered. After a failure, `_enter` waits for the slot or finds the cause."""
-        session, previous = self.session, self.session.slot
-        if not previous or not session.lingers or session.idle != idle or (slot is not previous and slot.users):
-            return False
-        session.take(slot, idle)
-        self.execute(sql.MYSQL_HOLD_AGAIN, previous=previous.lock)
-        return self._is_held()
+    def _prepare_hold(self) -> Prepared | None:
+        """Parsing would take a third of the server's time for the hold."""
+        try:
+            hold = Prepared(self.connection, self.expand(sql.MYSQL_HOLD_AGAIN), *[VAR_STRING] * 4, LONGLONG)
+        except Exception as error:
+            if error.args[:1] != (TOO_MANY_STATEMENTS,):
+                raise
+            return None
+        return self.session.holds.setdefault(self.owner.parallel, hold)
 
-    def _enter(self, slot: Slot, idle: float) -> bool:
-        self.session.leave(self.connection)
-        self.session.take(slot, idle)
-        self._values["idle"] = str(math.ceil(idle) or "@@wait_timeout")
+    def _enter(self, idle: float) -> bool:
+        session = self.session
+        session.leave(self.connection)
+        if not session.has_settings:
+            (rolls_back, loses_xa), = self.query(sql.MYSQL_SETTINGS)
+            session.survives_timeouts, session.loses_xa = not int(rolls_back), bool(int(loses_xa))
+            session.has_settings = True
+        if not self.read_only:
+            slot = self._choose_slot()
+            session.take(slot, idle)
+            self._values = {**self._values, "lock": f"'{slot.lock}'", "idle": str(math.ceil(idle) or "@@wait_timeout")}
         return self._begin()
 
     def _is_held(self) -> bool:
@@ -145,7 +169,7 @@ class PyMySQLLink(MySQL):
         return bool(result and (result.unbuffered_active or result.has_next))
 
     def commit(self) -> None:
-        self._finish(sql.MYSQL_COMMIT, may_linger=True)
+        self._finish(sql.MYSQL_COMMIT, may_linger=not self.read_only)
 
     def rollback(self) -> None:
         if self._is_open:
@@ -156,14 +180,16 @@ class PyMySQLLink(MySQL):
         self._finish(sql.MYSQL_ROLLBACK)
 
     def _finish(self, statement: str, may_linger: bool = False) -> None:
-        self.execute(statement)
+        self._count(statement)
         self._is_open = False
-        with suppress(Exception):  # the outcome is settled, and a dirty connection is discarded
+        try:
             if may_linger:
                 self.session.leave_after_commit(self.connection)
             else:
                 self.session.leave(self.connection)
-            self.is_dirty = False
+        except Exception:
+            return  # the outcome is settled, and a dirty connection is discarded
+        self.is_dirty = False
 
 
 class XALink(PyMySQLLink):
@@ -179,7 +205,7 @@ class XALink(PyMySQLLink):
                 "MariaDB with a binary log can take back a committed XA transaction when it crashes; remove xa=True, "
                 "and replace each CALL with the procedure's statements or with a stored function",
             )
-        self._values["xid"] = f"'weir-{secrets.token_hex(16)}'"  # it must be unique in the whole server
+        self._values = {**self._values, "xid": f"'weir-{secrets.token_hex(16)}'"}  # unique in the whole server
         try:
             self._start()
         except Exception as error:
@@ -206,9 +232,9 @@ class XALink(PyMySQLLink):
         return True
 
     def commit(self) -> None:
-        self._finish("XA COMMIT ${xid} ONE PHASE")
+        self._finish(self.expand("XA COMMIT ${xid} ONE PHASE"))
 
     def _roll_back(self) -> None:
         with suppress(Exception):  # it has been sent before, or the server has rolled back
             self._verify()
-        self._finish("XA ROLLBACK ${xid}")
+        self._finish(self.expand("XA ROLLBACK ${xid}"))

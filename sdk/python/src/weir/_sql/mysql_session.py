@@ -14,6 +14,7 @@ from typing import Any
 from weir._lease import now
 from weir._sql import statements as sql
 from weir._sql.dialects import attribute
+from weir._sql.mysql_prepared import Prepared, encode
 
 # For how long an unused session stays entered. A successor's claim waits for the named lock, and would terminate the
 # session after 100 ms.
@@ -25,8 +26,10 @@ LEAVE_TIMEOUT = 1.0
 class Slot:
     """One of a shard's named locks, with the sessions that have it or wait for it. Those run in turn."""
 
-    def __init__(self, lock: str) -> None:
-        self.lock = lock  # as an SQL literal
+    def __init__(self, lock: str, row: bytes) -> None:
+        self.lock = lock
+        self.encoded_lock = encode(lock)
+        self.encoded_row = row  # the owner row's name, the cluster and the token
         self.users: set[Session] = set()
 
 
@@ -38,6 +41,7 @@ class Session:
         self.has_settings = False  # the next two, which cannot change while the server runs
         self.survives_timeouts = False
         self.loses_xa = False
+        self.holds: dict[bool, Prepared] = {}  # by whether they are parallel
         self.slot: Slot | None = None
         self.idle = 0.0  # the timeout with which it has entered
         self.lingers = False  # it is entered, and outside any transaction
@@ -86,7 +90,7 @@ class Session:
         """Restores the application's settings, and releases the named lock. It would commit an open transaction."""
         if slot := self.slot:
             try:
-                self._query(connection, sql.MYSQL_LEAVE.replace("${lock}", slot.lock))
+                self._query(connection, sql.MYSQL_LEAVE.replace("${lock}", f"'{slot.lock}'"))
             finally:
                 self.forget()
 
@@ -100,6 +104,7 @@ class Session:
         with self._lock:
             self.forget()
             self.has_settings = False
+            self.holds = {}
         self._woken.set()
 
     def _is_in_the_way(self) -> bool:

@@ -22,12 +22,14 @@ def keep_alive(find_descriptor: Callable[[], int | None]) -> None:
 
 def has_input(find_descriptor: Callable[[], int | None]) -> bool:
     """An idle connection has input once the server has closed it, or has sent a notification."""
-    with suppress(Exception):  # the connection is closed, or the system lacks poll
-        if (descriptor := find_descriptor()) is not None:
-            poller = select.poll()
-            poller.register(descriptor, select.POLLIN)
-            return bool(poller.poll(0))
-    return False
+    try:
+        if (descriptor := find_descriptor()) is None:
+            return False
+        poller = select.poll()
+        poller.register(descriptor, select.POLLIN)
+        return bool(poller.poll(0))
+    except Exception:  # the connection is closed, or the system lacks poll
+        return False
 
 
 def _duplicate(descriptor: int) -> socket.socket:

@@ -132,8 +132,11 @@ MYSQL_ENTER = """SET @weir_autocommit = @@autocommit, @weir_timeout = @@wait_tim
 MYSQL_HOLD = """wait_timeout = ${idle}, autocommit = 0,
   autocommit = IF(GET_LOCK(${lock}, @@innodb_lock_wait_timeout) AND NOT (${read_only})
     AND EXISTS (SELECT 1 FROM weir_shard_fence WHERE ${own} ${locking}), 0, 1)"""
-MYSQL_HOLD_AGAIN = """SET autocommit = IF(RELEASE_LOCK(${previous}) AND GET_LOCK(${lock}, 0) AND NOT (${read_only})
-  AND EXISTS (SELECT 1 FROM weir_shard_fence WHERE ${own} ${locking}), 0, 1)"""
+MYSQL_HOLD_AGAIN = """SET unique_checks = 1,
+  autocommit = IF(RELEASE_LOCK(?) AND GET_LOCK(?, 0) AND NOT (${read_only})
+  AND EXISTS (SELECT 1 FROM weir_shard_fence
+    WHERE table_name = CONVERT(UNHEX(?) USING utf8mb4) COLLATE utf8mb4_bin AND start_key = '' AND cluster = UNHEX(?)
+      AND epoch = ? AND claim = 0 AND released = 0 ${locking}), 0, 1)"""
 MYSQL_HOLD_IN_XA = """@weir_locked = GET_LOCK(${lock}, @@innodb_lock_wait_timeout), wait_timeout = CAST(
     IF(EXISTS (SELECT 1 FROM weir_shard_fence WHERE ${own} ${locking}), GREATEST(${idle}, 2), 1) AS UNSIGNED)"""
 MYSQL_HELD_IN_XA = "SELECT @weir_locked <=> 1 AND @@wait_timeout > 1, ${read_only}"

@@ -20,13 +20,24 @@ class Turns:
 
     @contextmanager
     def take(self, shard: Shard) -> Iterator[None]:
-        turn = self._join()
+        self.acquire(shard)
         try:
-            if turn:
-                self._wait(shard, turn)
             yield
         finally:
-            self._leave(turn)
+            self.release()
+
+    def acquire(self, shard: Shard) -> None:
+        with self._lock:
+            if self._free:
+                self._free -= 1
+                return
+            turn = self._waits.event()
+            self._waiters[turn] = None
+        try:
+            self._wait(shard, turn)
+        except BaseException:
+            self.release(turn)
+            raise
 
     def _wait(self, shard: Shard, turn: threading.Event) -> None:
         """Polls only during a stop, which also follows a loss. The timers of hundreds of waiters would slow a loop."""
@@ -39,16 +50,8 @@ class Turns:
         with shard.stopping.also_setting(turn):
             wait_until(shard, has_turn)
 
-    def _join(self) -> threading.Event | None:
-        with self._lock:
-            if self._free:
-                self._free -= 1
-                return None
-            turn = self._waits.event()
-            self._waiters[turn] = None
-            return turn
-
-    def _leave(self, turn: threading.Event | None) -> None:
+    def release(self, turn: threading.Event | None = None) -> None:
+        """Takes the turn of a caller that stops waiting, which may just have been admitted."""
         with self._lock:
             if turn and turn in self._waiters:
                 del self._waiters[turn]
