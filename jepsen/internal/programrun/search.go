@@ -145,7 +145,7 @@ func (s *Search) sideBySide(count int, do func(i int) (more bool, err error)) er
 
 // reserve lets a program with many shards in Python run alone. It needs more than a processor, and would otherwise measure the machine.
 func (s *Search) reserve(p program.Program) (release func()) {
-	if p.Has("many", "sign-ups") && p.Has("python", "asyncio", "deploy-language") {
+	if p.Has("many", "sign-ups", "resize") && p.Has("python", "asyncio", "deploy-language") {
 		s.machine.Lock()
 		return s.machine.Unlock
 	}
