@@ -88,7 +88,7 @@ func (l *Leader) current() *leaderTerm {
 // Serve handles one session whose Hello has already been received. It returns nil after sending a Close, and otherwise the
 // stream's error. The caller must then abort the stream, to unblock a pending Recv or Send.
 //
-// Cancelling ctx closes the session with SERVER_STOPPING.
+// Cancelling ctx closes the session with SERVER_STOPPING, or with NOT_LEADER if the cause is [session.ErrTermEnded].
 func (l *Leader) Serve(ctx context.Context, stream session.LeaderStream, hello session.Hello) error {
 	r := l.current()
 	if r == nil {

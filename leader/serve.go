@@ -2,6 +2,7 @@ package leader
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 
@@ -56,7 +57,11 @@ func (r *leaderTerm) serve(ctx context.Context, k *nodeSession) error {
 		return err
 	case <-k.closing:
 	case <-ctx.Done():
-		k.close(serverStopping())
+		if errors.Is(context.Cause(ctx), session.ErrTermEnded) {
+			k.close(notLeader(r.cfg.LeaderAddress()))
+		} else {
+			k.close(serverStopping())
+		}
 	}
 	cancel() // stop proposing reports while the Close is being sent
 	t := r.cfg.Timers.NewTimer(closeWithin)

@@ -276,6 +276,21 @@ func TestAServerThatStopsClosesItsSessions(t *testing.T) {
 	})
 }
 
+// The server can learn of an election before its Leader does.
+func TestASessionOfAnEndedTermIsNotToldOfAShutdown(t *testing.T) {
+	inBubble(t, func(h *harness) {
+		n := h.register("n1")
+		n.p = newPipe()
+		defer n.p.cut()
+		h.running.Go(func() { n.receive(n.p) })
+		ctx, cancel := context.WithCancelCause(h.ctx)
+		cancel(session.ErrTermEnded)
+		require.NoError(h.t, h.leader.Serve(ctx, n.p, n.hello()))
+		synctest.Wait()
+		require.Equal(h.t, CloseNotLeader, n.closed())
+	})
+}
+
 // A rejected command is retried immediately if the dispatcher has changed, and otherwise with exponential backoff.
 func TestRejectedPlanBacksOff(t *testing.T) {
 	inBubble(t, func(h *harness) {

@@ -91,7 +91,7 @@ func (s *Server) Goodbye(ctx context.Context, req *weirv1.GoodbyeRequest) (*weir
 // sessionHandle lets the server cancel a running session.
 type sessionHandle struct {
 	term   uint64
-	cancel context.CancelFunc
+	cancel context.CancelCauseFunc
 	// hedge is the session's outcome.MetaHedge, once it is accepted. Server.mu guards it.
 	hedge  string
 	detour atomic.Pointer[detour]
@@ -139,7 +139,7 @@ func (s *Server) addSession(handle *sessionHandle) (remove func()) {
 }
 
 // endSessions cancels the sessions whose term satisfies the predicate.
-func (s *Server) endSessions(ends func(term uint64) bool) {
+func (s *Server) endSessions(cause error, ends func(term uint64) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !slices.ContainsFunc(slices.Collect(maps.Keys(s.terms)), ends) {
@@ -147,7 +147,7 @@ func (s *Server) endSessions(ends func(term uint64) bool) {
 	}
 	for e := range s.sessions {
 		if ends(e.term) {
-			e.cancel()
+			e.cancel(cause)
 		}
 	}
 }
@@ -160,8 +160,8 @@ func (s *Server) Session(
 	if route := s.routeToLeader(); s.mustRelay(stream.Context(), route) {
 		return s.relaySession(stream, route)
 	}
-	ctx, cancel := context.WithCancel(stream.Context())
-	defer cancel()
+	ctx, cancel := context.WithCancelCause(stream.Context())
+	defer cancel(nil)
 	handle := &sessionHandle{term: lead.Term, cancel: cancel}
 	defer s.addSession(handle)()
 

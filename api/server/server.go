@@ -28,6 +28,7 @@ import (
 	"github.com/weir-project/weir/api/internal/watch"
 	"github.com/weir-project/weir/api/internal/workertext"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/identity"
@@ -274,7 +275,7 @@ func (s *Server) stop() {
 	s.watchedAtStop = s.watches.Active()
 	s.host.Stop()
 	s.health.Shutdown()
-	s.endSessions(func(uint64) bool { return true })
+	s.endSessions(nil, func(uint64) bool { return true })
 	s.relays.retain(s.follows)
 	done := make(chan struct{})
 	go func() {
@@ -368,7 +369,7 @@ func (s *Server) syncWithLeadership() {
 	if serves {
 		s.hashMembers()
 	}
-	s.endSessions(func(term uint64) bool { return !serves || lead.Term != term })
+	s.endSessions(session.ErrTermEnded, func(term uint64) bool { return !serves || lead.Term != term })
 	s.relays.retain(s.follows)
 }
 

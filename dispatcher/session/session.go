@@ -1,6 +1,7 @@
 package session
 
 import (
+	"errors"
 	"time"
 
 	"github.com/weir-project/weir/fsm"
@@ -9,6 +10,9 @@ import (
 
 // Protocol is the version of these messages. It is sent in Registration and Hello.
 const Protocol = 1
+
+// ErrTermEnded is the cause with which a server cancels a session that it no longer leads. It has any other cause only when it shuts down.
+var ErrTermEnded = errors.New("the session's leader term has ended")
 
 // Hello opens a session.
 type Hello struct {
