@@ -83,8 +83,12 @@ func (l *level5Log) reportShards(groupName, name string) {
 		if b.Writer == row.ID && l.pick(2) == 0 {
 			what = fsm.BarrierReportWritten
 		}
+		marker := name
+		if hasNone := what == fsm.BarrierReportWaiting && len(l.entries)%16 != 0; hasNone && l.state.Meta().Level >= fsm.Level9 {
+			marker = "" // each one holds back the next request
+		}
 		commands = append(commands, &fsm.ReportBarrier{Node: owner.Name, Incarnation: owner.Incarnation, Reports: []fsm.BarrierReport{{
-			Key: group.BarrierKey(usually(r, group.Chain.TS, group.Chain.TS-1, group.Chain.TS+1)), What: what, Name: name, Permission: b.Permission,
+			Key: group.BarrierKey(usually(r, group.Chain.TS, group.Chain.TS-1, group.Chain.TS+1)), What: what, Name: marker, Permission: b.Permission,
 			Pairs:  []fsm.Pair{{Dispatcher: row.ID, Epoch: usually(r, row.Epoch, row.Epoch-1)}},
 			Values: usually(r, []string{name}, nil, []string{strings.Repeat("v", fsm.MaxArrivalValueAtLevel8+1)}),
 		}}})

@@ -32,7 +32,7 @@ func policyMutants() (all []leaseMutant) {
 		{"busy-worker", waits, "s.isolatedMS/busyShare", "0", "TestCrash_RetriesThatCostOthersAreRare"},
 		{"only-worker", waits, "to == OnlyWorker &&", "false &&", "TestCrash_RetriesThatCostOthersAreRare"},
 		{"patience", isolate, "|| i.nowMS >= dueMS+", "|| false && i.nowMS >= dueMS+", "TestCrash_AShardIsRetriedAlthoughNoWorkerCanBeEmptied"},
-		{"probation", probation, "a.Workers.Count < 2", "true", "TestNewWorkersMustOutliveThoseThatKeepCrashing"},
+		{"probation", probation, "w.Count == 0 || nowMS-w.LastMS > memoryMS", "true", "TestNewWorkersMustOutliveThoseThatKeepCrashing"},
 		{"older-worker", probation, ", oldestMS*2/3", "", "TestCrash_ProbationNeedsAMuchOlderWorker"},
 		{"lost-together", probation, "l.RegisteredMS < w.FirstMS", "false", "TestCrash_OnlyASeriesOfUnexplainedOnesMeansProbation"},
 		{"explained-crash", strikes, "explained || r.Isolated()", "false", "TestCrash_OnlyASeriesOfUnexplainedOnesMeansProbation"},

@@ -56,8 +56,9 @@ func (p *planner) hasLastingWork(n *node) bool {
 	if !p.isGroup() || p.in.View.Load(n.incarnation).Set > proofsPerNode {
 		return true
 	}
-	// After a failure, the worker's report may still be about the handler that has failed.
-	if p.in.Works != nil && p.in.Works(n.incarnation) && p.past.failedAt[n.name] < n.registeredAt {
+	// After a failure, the worker's report may still be about the handler that has failed. Workers that then crashed have reported too.
+	isCredible := p.past.failedAt[n.name] < n.registeredAt && p.crashes.Workers.Count == 0
+	if isCredible && p.in.Works != nil && p.in.Works(n.incarnation) {
 		return true
 	}
 	return p.runsShard(n, func(row *fsm.Dispatcher) bool { return p.nowMS-row.PhaseMS >= shardProbeMS })
