@@ -113,11 +113,15 @@ func (c *coordinator) lacking(ctx context.Context, view *fsm.View, name string, 
 	return lacks, sinkPollPeriod, verification.CheckRunning(view, feed)
 }
 
-// lackingAtCustomSink is the part of lacking for a sink that no agent can read. Only its dispatchers tell of a skipped table, and only
-// the marks of reconciliations tell of a doubt.
+// lackingAtCustomSink is the part of lacking for a sink that no agent can read. Only its dispatchers tell of a skipped table or a copy,
+// and only the marks of reconciliations tell of a doubt.
 func (c *coordinator) lackingAtCustomSink(ctx context.Context, view *fsm.View, feed fsm.Changefeed) (lacks string, pause time.Duration, err error) {
-	if h := c.health(ctx, view, feed); h.GetReason() == health.ReasonTableSkipped {
+	h := c.health(ctx, view, feed)
+	if h.GetReason() == health.ReasonTableSkipped {
 		return "", 0, apierror.TaskFailure(health.ReasonTableSkipped, "%s", h.GetDetail())
+	}
+	if h.GetState() != weirv1.HealthState_HEALTH_STATE_OK && mayBeCopying(view, feed) {
+		return c.describeLag(ctx, view, feed), sinkPollPeriod, verification.CheckRunning(view, feed)
 	}
 	lacks, pause, err = c.differing(ctx, view, feed)
 	if err != nil {
@@ -134,6 +138,19 @@ func (c *coordinator) lackingAtCustomSink(ctx context.Context, view *fsm.View, f
 		}
 	}
 	return lacks, pause, nil
+}
+
+// mayBeCopying reports whether the state has a table at the start of its copy. That start lies beyond the end of the WAL, so the watermark
+// has passed every commit of an idle source before the copy has even begun.
+func mayBeCopying(view *fsm.View, feed fsm.Changefeed) bool {
+	for t := range view.Tables(feed.ID) {
+		for row := range view.DispatchersOfTable(t.ID) {
+			if isReplicated := !t.Trigger && !t.Dropping; isReplicated && health.AwaitsCopy(row.Position.Max(feed.Watermark)) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // differing is the part of lacking that compares the changefeed's tables with the catalogs.

@@ -48,7 +48,7 @@ func (e *evaluation) checkNodes() finding {
 func (e *evaluation) checkDispatcher(table fsm.Table, row fsm.Dispatcher, tally *tableTally) finding {
 	progress, reported := e.Progress(row)
 	startsCopy := progress.StateAgeMS == 0 && progress.SkipReason == "" && !table.Trigger &&
-		awaitsCopy(row.Position.Max(e.feed.Watermark).Max(progress.Position))
+		AwaitsCopy(row.Position.Max(e.feed.Watermark).Max(progress.Position))
 	tally.add(&progress, progress.Copying || startsCopy)
 	worst, _ := e.unresolvedFailure(row, progress)
 	worst.keepWorst(e.currentProblem(table, row, &progress, startsCopy))
@@ -123,9 +123,9 @@ func copyDetail(staleSinceMS int64) string {
 		"; readers see its old rows until a new copy is complete"
 }
 
-// awaitsCopy reports whether a position is the start of a table's initial copy. Health relies on it until the node's first
+// AwaitsCopy reports whether a position is the start of a table's initial copy. Health relies on it until the node's first
 // report arrives.
-func awaitsCopy(at fsm.Position) bool { return at.Stage == fsm.StageNone && at.TS > 0 }
+func AwaitsCopy(at fsm.Position) bool { return at.Stage == fsm.StageNone && at.TS > 0 }
 
 // inHandover reports whether a dispatcher that is not running was stopped as planned a moment ago.
 func (e *evaluation) inHandover(table fsm.Table, row fsm.Dispatcher) bool {
