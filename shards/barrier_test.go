@@ -298,7 +298,9 @@ func TestRequestsWithoutAPauseLeaveAMarkerItsTurn(t *testing.T) {
 			for !reachesMarker.Load() && actionOf(50*time.Millisecond)(ctx, s) == nil {
 				select {
 				case name := <-s.Barriers():
-					assert.NoError(t, s.Arrive(ctx, name, nil))
+					if err := s.Arrive(ctx, name, nil); err != nil {
+						return err
+					}
 				default:
 				}
 			}

@@ -173,7 +173,7 @@ func (b *balancer) partnersFor(f *feed, from *node) []pair {
 	return b.idlerMembers(f, from, mean, cold, cold || b.overloaded(from, mean))
 }
 
-// idlerMembers pairs a node with the idlest members of a pool, some heavier ones, and those that have a packed changefeed already.
+// idlerMembers pairs a node with the idlest members of a pool, some heavier ones, and the preferred ones.
 func (b *balancer) idlerMembers(f *feed, from *node, mean float64, cold, urgent bool) []pair {
 	pool := b.pool(f)
 	var partners []pair
@@ -184,16 +184,15 @@ func (b *balancer) idlerMembers(f *feed, from *node, mean float64, cold, urgent 
 			continue
 		}
 		isCandidate := len(partners) < idlePartners || (to.weight > from.weight && heavier < idlePartners)
-		wanted := isCandidate || (f.packed && m.held > 0) || (b.isNewWorker(to) && len(partners) < maxPartners)
+		wanted := isCandidate || b.isPreferred(f, m, len(partners))
 		pair := newPair(from, to, pool, mean, cold)
 		if !wanted || !b.needsTransfer(pair) || !b.worthTrying(f, m) {
 			continue
 		}
-		if !cold && !b.joined(to) {
-			b.awaitsProbe = b.isGroup()
-			if !urgent && len(partners) == 0 {
-				return nil // the best destination will soon be ready, and other moves would have to be undone
-			}
+		isEarly := !cold && !b.joined(to)
+		b.awaitsProbe = b.awaitsProbe || (isEarly && b.isGroup())
+		if isEarly && !urgent && len(partners) == 0 {
+			return nil // the best destination will soon be ready, and other moves would have to be undone
 		}
 		if !b.mayReceive(pair, urgent) {
 			continue
@@ -204,6 +203,11 @@ func (b *balancer) idlerMembers(f *feed, from *node, mean float64, cold, urgent 
 		}
 	}
 	return partners
+}
+
+// isPreferred reports whether a member is worth trying beyond the idlest ones: it has a packed changefeed already, or is a new worker.
+func (b *balancer) isPreferred(f *feed, m *member, partners int) bool {
+	return (f.packed && m.held > 0) || (b.isNewWorker(m.node) && partners < maxPartners)
 }
 
 // overloaded reports whether a node is far above the mean for a reason other than one heavy dispatcher, which is heavy anywhere.
