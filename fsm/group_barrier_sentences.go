@@ -4,6 +4,10 @@ func groupBarrierSentences() map[Reason]func(Facts) explanation {
 	const isNeeded = "a barrier or checkpoint cannot complete without it"
 	return map[Reason]func(Facts) explanation{
 		BarrierOpen: func(f Facts) explanation {
+			if f.Detail == BarrierEnded.String() {
+				return says("group %s is about to open a barrier from its stream", f.Changefeed).
+					because("that has waited for barrier %s, and has the next turn", f.BarrierName()).next("retry in a few seconds")
+			}
 			return says("group %s has barrier %s open, and can have only one", f.Changefeed, f.BarrierName()).
 				next("retry after: weir group barrier --wait-only %s", GroupArguments(f.Changefeed, f.BarrierName()))
 		},

@@ -47,7 +47,7 @@ func buildArrive(a *args) fsm.Command {
 	if err != nil {
 		a.fail("%s: want a barrier's number", word)
 	}
-	r := fsm.BarrierReport{Key: group.BarrierKey(number), What: fsm.BarrierReportWaiting, Pairs: a.pairs()}
+	r := fsm.BarrierReport{Key: group.BarrierKey(number), What: fsm.BarrierReportWaiting, Name: a.text("marker", ""), Pairs: a.pairs()}
 	r.Values, _ = a.list("values")
 	return &fsm.ReportBarrier{Node: l.node, Incarnation: l.inc, Reports: []fsm.BarrierReport{r}}
 }

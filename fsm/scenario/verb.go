@@ -86,7 +86,7 @@ func commandVerbs() []verb {
 		{name: "checkpoint-due", usage: "GROUP", build: buildCheckpointDue},
 		{name: "cancel-barrier", usage: "GROUP NAME [force=true]", build: buildCancelBarrier},
 		{name: "find-barrier", usage: "NODE NAME PLACEMENT... [uncommitted-at=N group=GROUP]", build: buildFindBarrier},
-		{name: "arrive", usage: "NODE GROUP NUMBER PLACEMENT... [values=TEXT,...]", build: buildArrive},
+		{name: "arrive", usage: "NODE GROUP NUMBER PLACEMENT... [values=TEXT,...] [marker=NAME]", build: buildArrive},
 	}
 }
 
