@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"time"
 
 	"google.golang.org/grpc"
 
@@ -50,11 +51,24 @@ func (s *Server) readsEmptyState(req any) bool {
 	return ok && view.Meta().Generation == 0
 }
 
+// currentFor is how long a state that was current still says which servers hold the level back.
+const currentFor = time.Minute
+
 // checkMinLevel rejects a call if the local state is below the level. A server without a state leaves the error to the handler.
 func (s *Server) checkMinLevel() error {
-	view, ok := s.host.Applied()
+	if view, ok := s.host.Applied(); !ok || view.Meta().Level >= fsm.MinLevel {
+		return nil // nearly every call ends here, without the cost of the age
+	}
+	_, age, _ := s.replica.Local()
+	view, ok := s.host.Applied() // after the age, so that the view is at least as new as that says
 	if !ok || view.Meta().Level >= fsm.MinLevel {
 		return nil
+	}
+	if age > currentFor { // any server passes through low levels while it replays its log, and has yet to read its peers' announcements
+		return &apierror.Error{
+			Kind: apierror.NotReady, Text: "this server has not caught up with a leader yet",
+			NextStep: "try again in a moment; if this lasts, check that a majority of the servers is running",
+		}
 	}
 	var members []fsm.ServerID
 	for _, m := range s.replica.Members() {

@@ -1,6 +1,7 @@
 package server_test
 
 import (
+	"math"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -98,6 +99,27 @@ func TestAnAgentThatIsTooOldIsRejected(t *testing.T) {
 type unfounded struct{ server.Backend }
 
 func (unfounded) Local() (*fsm.View, time.Duration, bool) { return fsm.New().View(), 0, true }
+
+// replaying is a server that has restarted, and has not yet reached the entries that raised the level.
+type replaying struct{ server.Backend }
+
+func (r replaying) Local() (*fsm.View, time.Duration, bool) {
+	view, _, ok := r.Backend.Local()
+	return view, math.MaxInt64, ok
+}
+
+func TestAServerThatIsCatchingUpBlamesNoOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := apitest.NewAt(t, fsm.MinLevel-1, 3, func(cfg *server.Config) { cfg.Backend = replaying{cfg.Backend} })
+		c.Log.Seed(t)
+		_, err := weirv1.NewNodesClient(c.Conn("s2")).ListNodes(t.Context(), &weirv1.ListNodesRequest{
+			Read: &weirv1.ReadOptions{Consistency: weirv1.Consistency_CONSISTENCY_STALE},
+		})
+		requireStatusReason(t, "NOT_READY", err)
+		require.ErrorContains(t, err, "has not caught up")
+		require.NotContains(t, err.Error(), "restore")
+	})
+}
 
 func TestAServerWithoutAClusterStillShowsItsStatus(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
