@@ -177,6 +177,25 @@ describe("the shards in the console", { skip }, () => {
     await region("Results").getByRole("link", { name: "Shard tenants/acme" }).waitFor();
   });
 
+  it("says that nothing matches only once it knows, and finds a shard that is added later", async () => {
+    const answered = Promise.withResolvers();
+    let fails = true;
+    await page.route("**/weir.v1.Groups/ListShards", async (route) => {
+      await answered.promise;
+      await (fails ? route.abort() : route.continue());
+    });
+    await visit("search?q=latecomer");
+    await region("Results").getByText("Searching…").waitFor();
+    answered.resolve(undefined);
+    await region("Results").getByText("The search is incomplete").waitFor();
+    assert.doesNotMatch(await region("Results").innerText(), /Nothing matches/);
+    fails = false;
+    await region("Results").getByText("Nothing matches").waitFor();
+    await page.unrouteAll({ behavior: "wait" });
+    await cluster.cli("group", "add", "tenants", "latecomer");
+    await region("Results").getByRole("link", { name: "Shard tenants/latecomer" }).waitFor();
+  });
+
   it("shows a lag beyond its limit, and draws no limit of 0 while the lag is unknown", async () => {
     stoppedLater(cluster.startPythonWorker("lag_worker.py"));
     await eventually(() => call(cluster.url, "Groups/GetGroup", { name: "lagging" }));

@@ -29,7 +29,7 @@ export function nodesInEvents(range) {
     const { events } = await read("History/ListEvents", { ...request, ...bounds(range) });
     return [...new Set(events.map(({ node }) => node))].filter(Boolean);
   };
-  return cached(["nodes in events", range], load, 10).data ?? [];
+  return cached(["nodes in events", range], load, 10);
 }
 
 /**

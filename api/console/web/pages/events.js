@@ -80,7 +80,7 @@ export function eventsPage({ changefeed, group, node, kind = "", offset }) {
     ),
     objectFilter("changefeed", changefeedList().data?.rows),
     objectFilter("group", groupList().data?.rows),
-    objectFilter("node", [...(nodeList().data?.nodes ?? []), ...nodesInEvents(range).map((name) => ({ name }))]),
+    objectFilter("node", [...(nodeList().data?.nodes ?? []), ...(nodesInEvents(range).data ?? []).map((name) => ({ name }))]),
   ];
   return {
     title: "Events",

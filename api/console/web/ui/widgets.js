@@ -148,7 +148,7 @@ export function table(rows, { key, empty, columns }) {
   );
   const cells = (/** @type {T} */ row) =>
     columns.map((column) =>
-      h("td", { class: align(column), "data-label": !column.wide && column.label }, column.cell(row, rows)),
+      h("td", { class: align(column), "data-label": column.wide ? undefined : column.label }, column.cell(row, rows)),
     );
   const body = rows.map((row) => h("tr", { key: key(row) }, cells(row)));
   return h("table", {}, h("thead", {}, h("tr", {}, head)), h("tbody", {}, body));
