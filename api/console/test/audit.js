@@ -27,6 +27,7 @@ export async function audit(page, name) {
         .locator("section")
         .evaluateAll((all) => all.filter((box) => box.scrollWidth > box.clientWidth + 1).map((box) => box.ariaLabel));
       assert.deepEqual(clipped, [], `${variant} cuts off content`);
+      assert.equal(await page.locator('td[data-label="false"]').count(), 0, `${variant} labels a cell "false"`);
       if (width !== CHECKED[colorScheme]) continue;
       /** @type {axe.AxeResults} */
       const { violations } = await page.evaluate("axe.run({ resultTypes: ['violations'], preload: false })");
