@@ -52,7 +52,7 @@ var catalog = []section{
 		{"GROUP_CHANGED", "The group or a shard has changed since the state on which the request was based.", "Check it, and decide again."},
 		{"GROUP_PAUSED", "The group is paused.", "Run `weir group resume`."},
 		{"GROUP_PROTECTED", "The group is protected from removal.", "If it is the right group, run `weir group update GROUP --no-protect`."},
-		{"BARRIER_OPEN", "The group has another barrier open.", "Wait for that one, or cancel it."},
+		{"BARRIER_OPEN", "The group has another barrier open, or one from its stream has the next turn.", "Wait for that one, or cancel it."},
 		{
 			"BARRIER_UNSUPPORTED", "The group has no shards or too many, one of its workers knows no barriers, or none has its action.",
 			"See the [limits of barriers](shards/barriers.md#limits). For a barrier in a stream, set `Config.BarrierCommitted`.",
