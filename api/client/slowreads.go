@@ -63,9 +63,9 @@ func (k *call) invokeProbing(ctx context.Context, cc *conns.Conn, read *weirv1.R
 	}
 }
 
-// isTimeout reports whether an error may be that of an expired deadline, which a forwarding follower can notice first.
+// isTimeout reports whether an error may be that of an expired deadline, which the server or a forwarding follower can notice first.
 func isTimeout(e *Error) bool {
-	return e.Reason == outcome.ReasonUnreachable || e.Reason == outcome.ReasonLeaderUnreachable
+	return e.Reason == outcome.ReasonDeadline || e.Reason == outcome.ReasonUnreachable || e.Reason == outcome.ReasonLeaderUnreachable
 }
 
 // prober probes the server of one attempt.
