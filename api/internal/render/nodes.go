@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"fmt"
 
-	"github.com/dustin/go-humanize/english"
-
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/labels"
@@ -35,10 +33,10 @@ func Drain(view *fsm.View, n fsm.Node, mayRun Eligibility) *weirv1.Drain {
 	drain := &weirv1.Drain{Since: n.DrainSince, By: n.DrainBy, From: n.DrainFrom, Left: view.DrainLeft(n), ConfirmedAt: n.DrainedAt}
 	switch {
 	case drain.GetLeft() > 0:
-		leaving := fmt.Sprintf("%s to leave it; see them with: weir dispatcher list --node %s",
-			english.Plural(int(drain.GetLeft()), "dispatcher", ""), shellword.Quote(string(n.Name)))
+		leaving := fmt.Sprintf("%d dispatchers to leave it; see them with: weir dispatcher list --node %s",
+			drain.GetLeft(), shellword.Quote(string(n.Name)))
 		if n.Group != "" {
-			leaving = fmt.Sprintf("%s to leave it; see them with: weir group shards %s", english.Plural(int(drain.GetLeft()), "shard", ""), n.Group)
+			leaving = fmt.Sprintf("%d shards to leave it; see them with: weir group shards %s", drain.GetLeft(), n.Group)
 		}
 		drain.WaitsFor = cmp.Or(waitsFor(n, NewDrainChecker(view, mayRun).Obstacle(n)), leaving)
 	case n.DrainedAt == 0 && n.Status == fsm.NodeStatusLive && n.Group != "":

@@ -102,7 +102,7 @@ func shop() *fakeServer {
 			{
 				Name: "n2", Incarnation: tok(2), Status: weirv1.NodeStatus_NODE_STATUS_FENCED, LeaseMs: 2000, LastTick: 20, RegisteredAt: 5,
 				Drain: &weirv1.Drain{
-					Since: 15, By: "ann", From: 3, Left: 1, WaitsFor: "1 dispatcher to leave it; see them with: weir dispatcher list --node n2",
+					Since: 15, By: "ann", From: 3, Left: 1, WaitsFor: "1 dispatchers to leave it; see them with: weir dispatcher list --node n2",
 				},
 				FenceWhy:   "asked for on the command line",
 				Placements: 1, Lease: &weirv1.Lease{HeardAgeMs: 90, ExpiresInMs: 1910, GateReason: "LEASE_LAPSED"},
