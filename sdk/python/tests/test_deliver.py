@@ -237,7 +237,7 @@ def test_tenants_that_are_slow_inside_transactions_leave_half_of_the_pool(postgr
             db.run(shards[2], lambda tx: tx.execute(postgres.insert(1)))
             assert len(entered) == 3
             proceed.set()
-            eventually(lambda: not any(postgres.group in key for key in slow._records.copy()))
+            eventually(lambda: not any(postgres.group in key for key in slow.records.copy()))
         finally:
             proceed.set()
             for shard in shards:

@@ -137,8 +137,8 @@ def test_a_read_only_transaction_claims_the_shard_and_cannot_write(store):
 
 def test_a_broken_connection_takes_the_idle_ones_with_it():
     db = weir.sql.Database(lambda: sqlite3.connect(":memory:"))
-    with db._lend(made_up_shard("g", 1), db._idle) as broken:
-        with db._lend(made_up_shard("g", 1), db._idle):
+    with db._borrow(made_up_shard("g", 1)) as broken:
+        with db._borrow(made_up_shard("g", 1)):
             pass
         assert len(db._idle) == 1
         broken.broken = True

@@ -2,9 +2,12 @@
 
 import threading
 from collections.abc import Callable
+from typing import TypeVar
 
 from weir._errors import NotOwner, WeirError
 from weir._lease import now
+
+U = TypeVar("U", bound="Use")
 
 
 class Use:
@@ -16,14 +19,22 @@ class Use:
         self.interrupted = False
         self._calls = calls
 
-    def __enter__(self) -> None:
+    def __enter__(self: U) -> U:
         with self._calls._lock:
             self._calls._uses.add(self)
+        return self
 
-    def __exit__(self, *_: object) -> None:
-        with self._calls._lock:
-            self._calls._uses.remove(self)
-            self._calls._stop_awaiting({self})
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        calls = self._calls
+        with calls._lock:
+            calls._uses.remove(self)
+            if calls._awaited:
+                calls._stop_awaiting({self})
+        if self.interrupted:
+            self._explain(error)
+
+    def _explain(self, error: BaseException | None) -> None:
+        """Follows a use that was interrupted, and may raise a better error."""
 
 
 class OpenCalls:

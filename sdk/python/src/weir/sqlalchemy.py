@@ -20,7 +20,8 @@ from weir._shard import Shard
 from weir._sql.async_drivers import async_guard_for
 from weir._sql.async_fenced import AsyncFence
 from weir._sql.block import Block
-from weir._sql.fenced import Fence, Loan
+from weir._sql.fenced import Fence
+from weir._sql.loan import Loan
 from weir._sql.orm import Binding, listen_to, roll_back_on_async_exit
 from weir._sql.reconnecting import Reconnecting
 from weir._sql.share import Share

@@ -35,7 +35,7 @@ class AsyncPsycopgLink(PsycopgLink):
     def _begin_with(self, text: str) -> int:
         async def begin() -> int:
             async with self.connection.lock:
-                return int(await self.connection.wait(self._beginning(text)))
+                return int((await self.connection.wait(self._beginning(text))).ntuples)
 
         return wait(begin())
 

@@ -33,7 +33,7 @@ def run(owner: Shard, wrapper: Any, hooks: list[Any]) -> None:
         raise refusal
 
 
-def interruptible(connection: Any) -> AbstractContextManager[None]:
+def interruptible(connection: Any) -> AbstractContextManager[object]:
     """Lets a stop interrupt a hook's statement, as it does a transaction. A lock could otherwise end the process."""
     if (owner := shard.get()) is None:
         return nullcontext()

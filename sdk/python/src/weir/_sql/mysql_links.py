@@ -16,9 +16,9 @@ from weir._shard import Shard, ownership_of
 from weir._sql import mysql_filter, statements as sql
 from weir._sql.dialects import SLOTS, MySQL
 from weir._sql.failures import RolledBack, read_only_server, rolled_back
-from weir._sql.mysql_prepared import LONGLONG, TOO_MANY_STATEMENTS, VAR_STRING, Prepared, encode
+from weir._sql.mysql_prepared import LONGLONG, TOO_MANY_STATEMENTS, VAR_STRING, Prepared, command, encode
 from weir._sql.mysql_session import Session, Slot
-from weir._sql.sockets import has_input
+from weir._sql.sockets import input_check
 
 # Flags of the protocol, for a session's status and for a client's capabilities.
 IN_TRANSACTION, AUTOCOMMIT = 1, 2
@@ -83,6 +83,7 @@ class PyMySQLLink(MySQL):
 
     def hold(self, idle: float) -> bool:
         """If the short hold fails, the full one waits for the slot, or finds the cause."""
+        self._has_input = input_check(lambda: int(self.connection._sock.fileno()))
         if self._is_sent:
             self._is_sent = False
             Prepared.receive(self.connection)
@@ -157,7 +158,7 @@ class PyMySQLLink(MySQL):
 
     def _verify(self) -> bool:
         """Input is an unread result, or the end of the session. A COMMIT that met it would have an unknown outcome."""
-        is_idle = self.connection.open and not self._has_unread_result() and not has_input(self.connection._sock.fileno)
+        is_idle = self.connection.open and not self._has_unread_result() and not self._has_input()
         if not is_idle:
             self.execute("DO 0")
         if self.ended:
@@ -169,7 +170,8 @@ class PyMySQLLink(MySQL):
         return bool(result and (result.unbuffered_active or result.has_next))
 
     def commit(self) -> None:
-        self._finish(sql.MYSQL_COMMIT, may_linger=not self.read_only)
+        command(self.connection, sql.MYSQL_COMMIT)
+        self._finish(may_linger=not self.read_only)
 
     def rollback(self) -> None:
         if self._is_open:
@@ -177,10 +179,10 @@ class PyMySQLLink(MySQL):
             self._roll_back()
 
     def _roll_back(self) -> None:
-        self._finish(sql.MYSQL_ROLLBACK)
+        self._count(sql.MYSQL_ROLLBACK)
+        self._finish()
 
-    def _finish(self, statement: str, may_linger: bool = False) -> None:
-        self._count(statement)
+    def _finish(self, may_linger: bool = False) -> None:
         self._is_open = False
         try:
             if may_linger:
@@ -232,9 +234,11 @@ class XALink(PyMySQLLink):
         return True
 
     def commit(self) -> None:
-        self._finish(self.expand("XA COMMIT ${xid} ONE PHASE"))
+        self.execute("XA COMMIT ${xid} ONE PHASE")
+        self._finish()
 
     def _roll_back(self) -> None:
         with suppress(Exception):  # it has been sent before, or the server has rolled back
             self._verify()
-        self._finish(self.expand("XA ROLLBACK ${xid}"))
+        self.execute("XA ROLLBACK ${xid}")
+        self._finish()

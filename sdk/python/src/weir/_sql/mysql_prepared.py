@@ -4,7 +4,7 @@ import struct
 from typing import Any
 
 # Commands and types of the protocol.
-STMT_PREPARE, STMT_EXECUTE = 0x16, 0x17
+QUERY, STMT_PREPARE, STMT_EXECUTE = 0x03, 0x16, 0x17
 LONGLONG, VAR_STRING = 0x08, 0xFD
 # The error of a server that has reached max_prepared_stmt_count.
 TOO_MANY_STATEMENTS = 1461
@@ -16,6 +16,12 @@ def encode(*values: str | int) -> bytes:
         struct.pack("<q", value) if isinstance(value, int) else struct.pack("<BH", 0xFC, len(value)) + value.encode()
         for value in values
     )
+
+
+def command(connection: Any, text: str) -> None:
+    """Sends a statement that returns no rows, as the driver's own `commit` does. `query` would build a result."""
+    connection._execute_command(QUERY, text)
+    connection._read_ok_packet()
 
 
 class Prepared:

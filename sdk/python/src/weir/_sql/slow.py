@@ -38,7 +38,7 @@ class Record(NamedTuple):
 
 _lock = threading.Lock()
 # These outlast an ownership, since a handler that hangs is started again.
-_records: dict[Hashable, Record] = {}
+records: dict[Hashable, Record] = {}
 # By the pool's share for jobs, which stands for the pool.
 _shares: WeakKeyDictionary[Share, Share] = WeakKeyDictionary()
 
@@ -63,11 +63,11 @@ class Work:
         self._counts = not is_action and not is_request
 
     def is_slow(self) -> bool:
-        return bool(self._counts and _records and self._key in _records)
+        return bool(self._counts and records and self._key in records)
 
     def waits_until(self) -> float:
         """Returns the time at which slow work continues without a turn."""
-        return _records.get(self._key, Record()).until
+        return records.get(self._key, Record()).until
 
     def note(self, took: float) -> None:
         is_slow = took >= self._slow_after
@@ -76,14 +76,14 @@ class Work:
         if ownership_of(self._shard).loss():  # a paused process has lost its lease, and says nothing about the work
             return
         with _lock:
-            record = _records.pop(self._key, Record())
+            record = records.pop(self._key, Record())
             if is_slow:
                 patience = 2 * record.patience + took
-                _records[self._key] = Record(QUICK_RUNS, patience, now() + patience)
+                records[self._key] = Record(QUICK_RUNS, patience, now() + patience)
             elif record.owed > 1:
-                _records[self._key] = record._replace(owed=record.owed - 1)
-            if len(_records) > REMEMBERED:
-                del _records[next(iter(_records))]
+                records[self._key] = record._replace(owed=record.owed - 1)
+            if len(records) > REMEMBERED:
+                del records[next(iter(records))]
 
     @contextmanager
     def turn(self, jobs: Share, pool_size: float, waits: Waits) -> Iterator[None]:

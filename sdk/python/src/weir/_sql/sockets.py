@@ -5,6 +5,7 @@ import select
 import socket
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 
 # Seconds between TCP keepalive probes, as in Go's dialer. Linux waits for two hours by default.
 KEEPALIVE = 15
@@ -22,14 +23,19 @@ def keep_alive(find_descriptor: Callable[[], int | None]) -> None:
 
 def has_input(find_descriptor: Callable[[], int | None]) -> bool:
     """An idle connection has input once the server has closed it, or has sent a notification."""
+    return bool(input_check(find_descriptor)())
+
+
+def input_check(find_descriptor: Callable[[], int | None]) -> Callable[[], object]:
+    """Prepares `has_input`, so that only its system call remains. One thread at a time may call the result."""
     try:
         if (descriptor := find_descriptor()) is None:
-            return False
+            return bool
         poller = select.poll()
         poller.register(descriptor, select.POLLIN)
-        return bool(poller.poll(0))
+        return partial(poller.poll, 0)
     except Exception:  # the connection is closed, or the system lacks poll
-        return False
+        return bool
 
 
 def _duplicate(descriptor: int) -> socket.socket:
