@@ -97,7 +97,7 @@ def test_a_lost_connection_is_retried_and_reported(store):
 @pytest.mark.parametrize("error", [KeyError, KeyboardInterrupt])
 def test_an_unread_response_to_a_hold_does_not_pass_for_the_next_one(store, monkeypatch, error):
     """The cursor is created while the hold is under way."""
-    def fail(_):
+    def fail(*_):
         raise error
 
     monkeypatch.setattr(mysql_session, "LINGER", 600)

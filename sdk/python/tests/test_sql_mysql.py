@@ -340,12 +340,16 @@ def test_the_server_ends_an_idle_transaction(store, xa):
 def losing_response(store, text):
     """Returns a connection that fails after the server has run the first statement that contains the text."""
     class Failing(pymysql.Connection):
-        def query(self, sql, unbuffered=False):
-            result = super().query(sql, unbuffered)
-            if text in sql and not store.lost:
+        def _execute_command(self, command, sql):
+            super()._execute_command(command, sql)
+            self.sent = str(sql)
+
+        def _read_packet(self, *packet_type):
+            packet = super()._read_packet(*packet_type)
+            if text in self.sent and not store.lost:
                 store.lost = self
                 raise pymysql.OperationalError(2013, "Lost connection")
-            return result
+            return packet
 
     connection = store.connect()
     connection.__class__ = Failing
