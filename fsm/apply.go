@@ -4,7 +4,8 @@ package fsm
 //
 //  1. If it is a retry of a request that was already decided, it gets the stored verdict (request.go).
 //  2. precheck rejects it if its proposer is no longer the leader, or if the cluster is not ready for the command.
-//  3. The command validates itself and updates the state. Barriers that it has unblocked then advance (barrier.go).
+//  3. Unless it was decided on an outdated state (stale.go), the command validates itself and updates the state. Barriers that it has
+//     unblocked then advance (barrier.go).
 //  4. The verdict is stored for retries.
 //
 // A rejection is an ordinary result, not an error: every server reaches the same one, and continues with the next proposal.
@@ -21,8 +22,12 @@ type entryContext struct {
 func (s *State) Apply(e Entry) []Verdict {
 	verdicts := make([]Verdict, len(e.Proposals))
 	s.meta.Index, s.meta.RaftTerm = e.Index, e.Term
+	previousMS := s.meta.TimeMS
 	for i := range e.Proposals {
 		verdicts[i] = s.applyProposal(e, &e.Proposals[i])
+	}
+	if s.meta.TimeMS != previousMS {
+		s.readWallClock(e)
 	}
 	s.sealMeta()
 	return verdicts
@@ -41,7 +46,10 @@ func (s *State) applyProposal(e Entry, p *Proposal) Verdict {
 		return v
 	}
 	x := entryContext{index: e.Index, term: e.Term, wallMS: p.WallMS, by: p.By}
-	v = s.applyCommand(p.Command, x)
+	v = s.applyUnlessStale(p, x)
+	if v.OK() && p.Request != "" && s.recordsRequests() {
+		s.noteRequest(p.Command, x)
+	}
 	s.settleBarriers(x)
 	v.Index = e.Index
 	if !p.MayReplan(v) {

@@ -24,7 +24,7 @@ import "slices"
 //	   |                             v outcome unknown  |
 //	   +---decided: write again--- needs-decision ------+
 //
-// A barrier keeps no list of the dispatchers that have reported, because every move, split and merge would have to repair that
+// No decision rests on a list of the dispatchers that have reported, because every move, split and merge would have to repair that
 // list. A report instead advances the dispatcher's stored position: "waiting" to just before the barrier, and "written" or
 // "passed" to just after it. The position outlives the placement, so a successor starts there, and the barrier's progress follows
 // from the positions of its participants (see tally).
@@ -41,7 +41,7 @@ func (s *State) openBarrier(row Dispatcher, r *BarrierReport, x entryContext) Ba
 	spec.Traces = nil // only the trigger's count
 	return Barrier{
 		Key: r.Key, Spec: spec, Status: BarrierCollecting, OpenedAt: x.index, OpenedMS: s.meta.TimeMS, OpenedBy: row.ID,
-		DeadlineMS: s.deadlineAfter(s.meta.Policy.BarrierDeadlineMS), Permission: void.Permission,
+		DeadlineMS: s.deadlineAfter(s.meta.Policy.BarrierDeadlineMS), Permission: void.Permission, Record: ReportRecord{Started: s.recordsReports()},
 	}
 }
 
@@ -168,6 +168,9 @@ func (s *State) issuePermission(b Barrier, row Dispatcher, x entryContext) {
 	b.Status, b.GrantedAt, b.NotBegun, b.Unknown = BarrierInWriting, x.index, false, false
 	b.Permission++
 	b.Writer, b.WriterEpoch, b.WriterIncarnation = row.ID, row.Epoch, row.Incarnation
+	if n, _ := s.NodeOf(row.Incarnation); s.recordsReports() {
+		b.Record.WriterNode = n.Name
+	}
 	s.setBarrier(b)
 }
 

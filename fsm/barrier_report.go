@@ -268,6 +268,7 @@ func (s *State) recordWaiting(row Dispatcher, r *BarrierReport, x entryContext) 
 	if !open || row.ID == feed.Trigger {
 		s.setBarrier(b)
 	}
+	s.recordReport(&b, row)
 	s.markDirty(key)
 	row.Position, row.Waits = row.Position.Max(key.Before()), true
 	s.setDispatcher(row)

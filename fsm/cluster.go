@@ -2,6 +2,7 @@ package fsm
 
 func (m *BeginTerm) apply(s *State, x entryContext) Verdict {
 	s.carryLeases(x.index)
+	s.separateTerms(x)
 	s.meta.Term, s.meta.Leader, s.meta.BeganAt = x.term, m.Server, x.index
 	return accepted(Facts{Term: x.term, Server: m.Server})
 }

@@ -49,7 +49,8 @@ func (m *RegisterNode) Code(c *wire.Coder) {
 	c.Uint64(&m.LockDevice)
 	c.Uint64(&m.LockInode)
 	m.Gone.code(c)
-	codeNodeOptions(c, &m.Declared, &m.Group, &m.WarmUpMS, &m.Resizable, &m.Receipts, &m.FailsafeMS, &m.Barriers, &m.Checkpoints, &m.CheckpointEveryMS)
+	codeNodeOptions(c, &m.Declared, &m.Group, &m.WarmUpMS, &m.Resizable, &m.Receipts, &m.FailsafeMS, &m.Barriers, &m.Checkpoints,
+		&m.CheckpointEveryMS, func(*wire.Coder) {})
 }
 
 // Code implements [Command].

@@ -111,7 +111,7 @@ func (p *Parking) code(c *wire.Coder) {
 // codeNodeOptions codes the optional fields of a node's row and of its registration.
 func codeNodeOptions(
 	c *wire.Coder, settings *NodeSettings, group *string, warmUpMS *uint32, resizable, receipts *bool, failsafeMS *uint32,
-	barriers, checkpoints *BarrierSupport, checkpointEveryMS *uint64,
+	barriers, checkpoints *BarrierSupport, checkpointEveryMS *uint64, ofRow func(*wire.Coder),
 ) {
 	wire.Optional(c,
 		settings.code,
@@ -125,6 +125,7 @@ func codeNodeOptions(
 			wire.Uint8(c, checkpoints)
 			c.Uint64(checkpointEveryMS)
 		},
+		ofRow,
 	)
 }
 

@@ -30,7 +30,8 @@ func (n *Node) code(c *wire.Coder) {
 	wire.Str(c, &n.DrainBy)
 	wire.Uint32(c, &n.DrainFrom)
 	c.Uint64(&n.DrainedAt)
-	codeNodeOptions(c, &n.NodeSettings, &n.Group, &n.WarmUpMS, &n.Resizable, &n.Receipts, &n.FailsafeMS, &n.Barriers, &n.Checkpoints, &n.CheckpointEveryMS)
+	codeNodeOptions(c, &n.NodeSettings, &n.Group, &n.WarmUpMS, &n.Resizable, &n.Receipts, &n.FailsafeMS, &n.Barriers, &n.Checkpoints,
+		&n.CheckpointEveryMS, func(c *wire.Coder) { c.Uint64(&n.ChangedAt) })
 }
 
 func (s *Server) code(c *wire.Coder) {
@@ -86,6 +87,7 @@ func (f *Changefeed) code(c *wire.Coder) {
 			c.Uint64(&f.Reached)
 		},
 		f.Checkpoints.code,
+		func(c *wire.Coder) { c.Uint64(&f.ChangedAt) },
 	)
 }
 
@@ -225,7 +227,7 @@ func (b *Barrier) code(c *wire.Coder) {
 		c.Uint64(&b.Round.First)
 		wire.Slice(c, &b.Round.Late, wire.Uint[DispatcherID])
 		c.Uint64(&b.Round.EndMS)
-	}, func(c *wire.Coder) { c.Bool(&b.DelaysMarker) })
+	}, func(c *wire.Coder) { c.Bool(&b.DelaysMarker) }, b.Record.code)
 }
 
 func (r *Request) code(c *wire.Coder) {

@@ -32,6 +32,9 @@ type Proposal struct {
 	// from the source's contents, so their split keys and start positions can differ between retries. A non-zero Fingerprint is
 	// compared instead. It is encoded and used only if Level is at least 3.
 	Fingerprint Digest
+	// SeenIndex is the log index of the state on which the requester has decided, or zero; see stale.go. It is encoded only if Level is
+	// at least 9.
+	SeenIndex uint64
 }
 
 // Entry is a log entry, which holds a batch of proposals.

@@ -38,6 +38,7 @@
 //	command.go, verdict.go         commands and their results
 //	facts.go                       what the details of a verdict mean for each reason
 //	apply.go, request.go           applying an entry; deduplicating retries
+//	stale.go                       rejecting requests that were decided on an outdated state
 //	level.go, level_rules.go       feature levels; the names of the rules that they have changed
 //
 // Scheduling:
@@ -72,6 +73,7 @@
 //
 //	barrier_types.go, barrier.go   the lifecycle of a barrier and its write permission
 //	barrier_report.go              validating and recording reports
+//	barrier_record.go              the reports that have counted
 //	group_barrier.go               the barriers of groups
 //	group_arrivals.go              their orders, reports and values
 //	group_markers.go               those that shards find in their streams
@@ -94,6 +96,7 @@
 //	lag_threshold.go               the lag at which health is degraded
 //	source_cleanup.go              the lifecycle of replication slots
 //	verification.go                the schedule and outcome of verifications
+//	wall_time.go                   the dates of state-machine times
 //	recorded.go                    verdicts decided outside the state machine
 //
 // The earlier rules, which only old logs need:

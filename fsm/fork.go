@@ -18,7 +18,14 @@ func (v *View) Fork() *State {
 // DryRun returns the verdict that the proposal would get as the next entry of the view's term, without changing the view.
 // Requests are deduplicated as in Apply.
 func (v *View) DryRun(p Proposal) Verdict {
+	verdict, _ := v.Preview(p)
+	return verdict
+}
+
+// Preview is [View.DryRun], and also returns what the proposal would change.
+func (v *View) Preview(p Proposal) (Verdict, Diff) {
 	f := v.Fork()
 	p.Term = f.meta.Term
-	return f.Apply(Entry{Index: f.meta.Index + 1, Term: f.meta.Term, Proposals: []Proposal{p}})[0]
+	verdict := f.Apply(Entry{Index: f.meta.Index + 1, Term: f.meta.Term, Proposals: []Proposal{p}})[0]
+	return verdict, Diff{Before: v, After: f.View()}
 }

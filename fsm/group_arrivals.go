@@ -105,6 +105,7 @@ func (s *State) pruneArrivals(key BarrierKey) (count uint32, bytes int) {
 			count, bytes, runBytes = count+1, bytes+len(a.Value), runBytes+len(a.ServerRuns)
 		} else {
 			s.arrivals.drop(&s.hash, a.key())
+			s.dropLatestReport(s.ReportsOf(key, a.Dispatcher))
 		}
 	}
 	return count, max(bytes, runBytes)
@@ -181,6 +182,7 @@ func (s *State) recordShardReport(group Changefeed, row Dispatcher, r *BarrierRe
 			Key: b.Key, Dispatcher: row.ID, Epoch: row.Epoch, Shard: t.Name, Count: group.KeysOf(&t).Count, Value: value,
 			ServerRuns: serverRuns,
 		})
+		s.recordReport(&b, row)
 	}
 	s.noteDelayedMarker(&b, r)
 	row.Position, row.Waits = b.Key.Before(), true

@@ -211,6 +211,7 @@ func (s *State) openGroupBarrier(group Changefeed, b Barrier, timeoutMS uint64, 
 		b.Watermark = group.Watermark.TS
 	}
 	b.ExemptsLatecomers = group.Group.Kind == GroupNamed && s.exemptsLatecomers()
+	b.Record.Started = s.recordsReports()
 	b.Round, group.Chain = s.firstRound(&b), b.Key.At
 	s.setChangefeed(group)
 	s.setBarrier(b)
@@ -288,8 +289,10 @@ func (s *State) endGroupBarrier(b Barrier, result BarrierResult, x entryContext)
 	s.closeGroupBarrier(b)
 	b.Round.Late = nil
 	b.Status, b.Result, b.EndedAt, b.EndedMS, b.Canceling = BarrierEnded, result, x.index, s.meta.TimeMS, false
+	s.closeRecord(&b)
 	s.endedBarriers.put(&s.hash, b)
 	s.trimGroupBarriers(&b)
+	s.trimRecords(b.Key.Changefeed)
 }
 
 func (s *State) closeGroupBarrier(b Barrier) {
@@ -336,6 +339,7 @@ func (s *State) forgetGroupBarriers(group *Changefeed) {
 			s.unindexBarrier(b)
 		}
 		s.endedBarriers.drop(&s.hash, b.Key)
+		s.deleteRecord(b.Key)
 		s.dropArrivals(b.Key)
 	}
 }

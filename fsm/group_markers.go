@@ -101,6 +101,7 @@ func (d *data) stoppingBarrierNamed(group *Changefeed, name string) (Barrier, bo
 // evictGroupBarrier deletes the record of an ended barrier.
 func (s *State) evictGroupBarrier(key BarrierKey) {
 	b, _ := s.endedBarriers.drop(&s.hash, key)
+	s.deleteRecord(key)
 	if hasNoOtherProof := b.Result == BarrierWritten && !b.Requested() && !b.Begun(); hasNoOtherProof && s.letsStoresDecide() {
 		s.markers.put(&s.hash, Marker{key.Changefeed, b.Name})
 	}

@@ -104,6 +104,7 @@ func (s *State) askOnlyLateShards(b Barrier) {
 		}
 	}
 	s.dropArrivals(b.Key)
+	s.deleteRecord(b.Key)
 	s.closeGroupBarrier(b)
 	b.Key, b.StoredBytes, b.Round = group.BarrierKey(b.Key.At.TS+1), 0, Round{First: b.Round.First, Late: late}
 	group.Chain = b.Key.At

@@ -29,6 +29,7 @@ func (d *data) checkRows() error {
 		d.checkSpans(),
 		d.checkChangefeeds(),
 		d.checkBarriers(),
+		d.checkRecords(),
 		d.checkWatermarks(),
 		d.checkTableStarts(),
 		d.checkPlacementSettings(),

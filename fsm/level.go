@@ -25,8 +25,8 @@ const (
 	// It gives groups barriers, a watermark and a tolerance for failing shards, and separates parking from pausing.
 	Level8 = 8
 	// Level9 records the notes of a shard while it runs, and keeps them through a split or a merge. It records that a group has an action,
-	// gives that a token, refuses barriers that cannot complete, and advances the watermark while shards are added. It adds checkpoints.
-	// It is not released yet.
+	// gives that a token, refuses barriers that cannot complete, and advances the watermark while shards are added. It adds checkpoints,
+	// records the reports of barriers and the wall clock, and rejects stale requests. It is not released yet.
 	Level9 = 9
 	// MinLevel is the lowest level at which a cluster serves requests. Lower levels are only replayed.
 	MinLevel = Level8

@@ -164,3 +164,12 @@ func (d *data) givesMarkersATurn() bool { return d.atRecordedLevel(Level9) }
 
 // Before, the shards at a requested barrier waited for a late one until the deadline.
 func (d *data) collectsInRounds() bool { return d.atRecordedLevel(Level9) }
+
+// Before, the state had no record of the reports that a barrier has counted.
+func (d *data) recordsReports() bool { return d.atRecordedLevel(Level9) }
+
+// Before, a cleared drain, a changed setting and a resumed shard left no log index by which to recognize a stale request.
+func (d *data) recordsRequests() bool { return d.atRecordedLevel(Level9) }
+
+// Before, nothing related state-machine time to the wall clock.
+func (d *data) recordsWallClock() bool { return d.atRecordedLevel(Level9) }

@@ -186,6 +186,7 @@ func (s *State) placementEnded(row Dispatcher, why endCause, x entryContext) {
 	phase, op := row.Phase, row.Slot
 	s.recordHistory(row, why, x)
 	s.revokePermission(row)
+	s.dropArrivalOf(row)
 	if why.fatal {
 		s.parkIfShard(row, why, x)
 	}

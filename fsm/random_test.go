@@ -126,7 +126,7 @@ func TestRandomLogsCoverAllOutcomes(t *testing.T) {
 		fsm.UnknownServer: true, fsm.ServerExists: true, fsm.ServerRemoved: true,
 		fsm.CertRevoked: true, fsm.NotRevoked: true, fsm.RevocationUnsafe: true, fsm.DispatcherPinned: true, fsm.LabelsMissing: true,
 	}
-	for r := fsm.UnknownGroup; r <= fsm.ShardUnowned; r++ { // these logs have no groups; see TestTheLogsOfTheDigestsKeepTheInvariants
+	for r := fsm.UnknownGroup; r <= fsm.StateChanged; r++ { // these logs are of earlier levels; see TestTheLogsOfTheDigestsKeepTheInvariants
 		never[r] = true
 	}
 	for _, r := range fsm.Reasons() {

@@ -119,8 +119,9 @@ const (
 	// Feature level 9.
 	ShardFailing
 	ShardUnowned
+	StateChanged
 
-	lastReason = ShardUnowned
+	lastReason = StateChanged
 )
 
 // String returns the stable code.
@@ -156,7 +157,7 @@ func (r Reason) String() string {
 		ResizeUnsupported: "RESIZE_UNSUPPORTED", ResizeTooLarge: "RESIZE_TOO_LARGE", GroupResized: "GROUP_RESIZED", GroupResizing: "GROUP_RESIZING",
 		GroupProtected: "GROUP_PROTECTED", BarrierOpen: "BARRIER_OPEN", BarrierUnsupported: "BARRIER_UNSUPPORTED",
 		BarrierBegun: "BARRIER_BEGUN", BarrierCompleted: "BARRIER_COMPLETED", BarrierCanceled: "BARRIER_CANCELED",
-		GroupChanged: "GROUP_CHANGED", ShardFailing: "SHARD_FAILING", ShardUnowned: "SHARD_UNOWNED",
+		GroupChanged: "GROUP_CHANGED", ShardFailing: "SHARD_FAILING", ShardUnowned: "SHARD_UNOWNED", StateChanged: "STATE_CHANGED",
 	}, r)
 }
 

@@ -79,8 +79,10 @@ func (s *State) setBarrierRecord(b Barrier) {
 	s.unindexBarrier(b)
 	s.meta.LastRecord++
 	b.Seq = s.meta.LastRecord
+	s.closeRecord(&b)
 	s.endedBarriers.put(&s.hash, b)
 	s.indexBarrierRecord(b)
+	s.trimRecords(b.Key.Changefeed)
 	s.evictBarriers()
 }
 
@@ -122,5 +124,6 @@ func (s *State) oldestEvictable() (uint64, BarrierKey, bool) {
 
 func (s *State) dropBarrierRecord(key BarrierKey, seq uint64) {
 	s.endedBarriers.drop(&s.hash, key)
+	s.deleteRecord(key)
 	tree.Delete(&s.barriersByEnd, seq)
 }

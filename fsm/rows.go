@@ -54,6 +54,8 @@ type Node struct {
 	// Checkpoints is Barriers for checkpoints, and CheckpointEveryMS the interval that the worker proposes. Both are zero below level 9.
 	Checkpoints       BarrierSupport
 	CheckpointEveryMS uint64
+	// ChangedAt is the log index at which its drain was last cleared; see stale.go. It is zero below level 9.
+	ChangedAt uint64
 }
 
 // Server is a control-plane server as it announced itself.
@@ -139,6 +141,9 @@ type Changefeed struct {
 	HasAction          bool
 	ResumedMS, Reached uint64
 	Checkpoints        Checkpoints
+	// ChangedAt is the log index of the last request that has changed its settings or tables, or has resumed shards; see stale.go. It is
+	// zero below level 9.
+	ChangedAt uint64
 }
 
 // Table is a table of a changefeed, or a shard of a group.
@@ -340,6 +345,7 @@ type Barrier struct {
 	Round             Round
 	// DelaysMarker means that a shard has arrived from a barrier in its stream, whose turn is next. It is false below level 9.
 	DelaysMarker bool
+	Record       ReportRecord
 }
 
 // Request is a verdict that is retained to deduplicate retries.

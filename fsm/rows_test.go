@@ -110,6 +110,8 @@ func TestField_B67_EveryFieldIsInTheSnapshotAndInTheHash(t *testing.T) {
 	checkRow(t, SectionWarmUpFailures, (*WarmUpFailure).code)
 	checkRow(t, SectionWorkerLosses, (*WorkerLoss).code)
 	checkRow(t, SectionShardLosses, (*ShardLoss).code)
+	checkRow(t, SectionCountedReports, (*CountedReport).code)
+	checkRow(t, SectionClockReadings, (*clockReading).code)
 }
 
 // TestEveryRowTypeOfTheStateIsASection fails when a kind of row is added to the state and not to snapshots.
@@ -123,7 +125,7 @@ func TestEveryRowTypeOfTheStateIsASection(t *testing.T) {
 			rows++
 		}
 	}
-	require.Equal(t, int(SectionMarkers), rows)
+	require.Equal(t, int(SectionClockReadings), rows)
 	require.Contains(t, Section(rows+1).String(), "unknown")
 }
 

@@ -471,6 +471,7 @@ func groupSentences() map[Reason]func(Facts) explanation {
 			return says("group %s has been paused, resumed or created since the request was prepared; nothing was changed", f.Changefeed).
 				next("check it before you try again: weir group get %s", f.Changefeed)
 		},
+		StateChanged: stateChanged,
 		GroupPaused: func(f Facts) explanation {
 			return says("group %s is paused", f.Changefeed).next("resume it with: weir group resume %s", f.Changefeed)
 		},

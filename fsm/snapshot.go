@@ -34,6 +34,8 @@ const (
 	SectionShardLosses    // empty below level 6
 	SectionArrivals       // empty below level 8
 	SectionMarkers        // empty below level 9
+	SectionCountedReports // empty below level 9
+	SectionClockReadings  // empty below level 9
 )
 
 // String returns the section's name.
@@ -44,7 +46,7 @@ func (s Section) String() string {
 		SectionFinished: "finished", SectionRequests: "requests", SectionHistory: "history", SectionBarriers: "barriers",
 		SectionBarrierRecords: "barrier-records", SectionRevocations: "revocations", SectionPins: "pins", SectionStragglers: "stragglers",
 		SectionWarmUpFailures: "warm-up-failures", SectionWorkerLosses: "worker-losses", SectionShardLosses: "shard-losses",
-		SectionArrivals: "arrivals", SectionMarkers: "markers",
+		SectionArrivals: "arrivals", SectionMarkers: "markers", SectionCountedReports: "counted-reports", SectionClockReadings: "clock-readings",
 	}, s)
 }
 
@@ -60,7 +62,7 @@ func (v *View) Rows() iter.Seq2[Section, []byte] {
 			emit(&v.requests, yield) && emit(&v.history, yield) &&
 			emit(&v.barriers, yield) && emit(&v.endedBarriers, yield) && emit(&v.revocations, yield) && emit(&v.pins, yield) &&
 			emit(&v.stragglers, yield) && emit(&v.warmUpFailures, yield) && emit(&v.workerLosses, yield) && emit(&v.shardLosses, yield) &&
-			emit(&v.arrivals, yield) && emit(&v.markers, yield)
+			emit(&v.arrivals, yield) && emit(&v.markers, yield) && emit(&v.countedReports, yield) && emit(&v.clockReadings, yield)
 	}
 }
 
@@ -164,6 +166,10 @@ func (b *Builder) add(section Section, c *wire.Coder) error {
 		return decodeRow(s, &s.arrivals, c, nil)
 	case SectionMarkers:
 		return decodeRow(s, &s.markers, c, nil)
+	case SectionCountedReports:
+		return decodeRow(s, &s.countedReports, c, nil)
+	case SectionClockReadings:
+		return decodeRow(s, &s.clockReadings, c, nil)
 	default:
 		return fmt.Errorf("%w: unknown section %d", ErrRows, section)
 	}

@@ -54,6 +54,8 @@ type data struct {
 	shardLosses    rowset[DispatcherID, ShardLoss]
 	arrivals       rowset[arrivalKey, Arrival]
 	markers        rowset[Marker, Marker]
+	countedReports rowset[reportKey, CountedReport]
+	clockReadings  rowset[uint64, clockReading]
 
 	derived
 }
@@ -142,9 +144,11 @@ func newData() data {
 		workerLosses: newRowset(SectionWorkerLosses, comparePairs, func(r WorkerLoss) pair { return r.key() }, (*WorkerLoss).code),
 		shardLosses: newRowset(SectionShardLosses, cmp.Compare[DispatcherID],
 			func(r ShardLoss) DispatcherID { return r.Shard }, (*ShardLoss).code),
-		arrivals: newRowset(SectionArrivals, compareArrivalKeys, Arrival.key, (*Arrival).code),
-		markers:  newRowset(SectionMarkers, compareMarkers, Marker.key, (*Marker).code),
-		derived:  newDerived(),
+		arrivals:       newRowset(SectionArrivals, compareArrivalKeys, Arrival.key, (*Arrival).code),
+		markers:        newRowset(SectionMarkers, compareMarkers, Marker.key, (*Marker).code),
+		countedReports: newRowset(SectionCountedReports, compareReportKeys, CountedReport.key, (*CountedReport).code),
+		clockReadings:  newRowset(SectionClockReadings, cmp.Compare[uint64], clockReading.key, (*clockReading).code),
+		derived:        newDerived(),
 	}
 }
 
@@ -191,7 +195,8 @@ func (d *data) cloneData() data {
 		requests: d.requests.clone(), history: d.history.clone(), barriers: d.barriers.clone(), endedBarriers: d.endedBarriers.clone(),
 		revocations: d.revocations.clone(), pins: d.pins.clone(), stragglers: d.stragglers.clone(),
 		warmUpFailures: d.warmUpFailures.clone(), workerLosses: d.workerLosses.clone(), shardLosses: d.shardLosses.clone(),
-		arrivals: d.arrivals.clone(), markers: d.markers.clone(), derived: d.cloneDerived(),
+		arrivals: d.arrivals.clone(), markers: d.markers.clone(), countedReports: d.countedReports.clone(),
+		clockReadings: d.clockReadings.clone(), derived: d.cloneDerived(),
 	}
 }
 
@@ -237,8 +242,8 @@ func (d *data) ownScratch() {
 	d.barriers.scratch, d.endedBarriers.scratch = new(Barrier), new(Barrier)
 	d.revocations.scratch, d.pins.scratch, d.stragglers.scratch = new(Revocation), new(pin), new(Straggler)
 	d.warmUpFailures.scratch, d.workerLosses.scratch, d.shardLosses.scratch = new(WarmUpFailure), new(WorkerLoss), new(ShardLoss)
-	d.arrivals.scratch = new(Arrival)
-	d.markers.scratch = new(Marker)
+	d.arrivals.scratch, d.markers.scratch = new(Arrival), new(Marker)
+	d.countedReports.scratch, d.clockReadings.scratch = new(CountedReport), new(clockReading)
 	d.hash.coder = wire.Coder{}
 }
 

@@ -111,7 +111,7 @@ func TestEveryVerdictSurvivesTheWire(t *testing.T) {
 		fsm.GroupPaused: codes.FailedPrecondition, fsm.GroupRemoving: codes.FailedPrecondition, fsm.ShardParked: codes.FailedPrecondition,
 		fsm.ShardDispatcher: codes.FailedPrecondition, fsm.NodeNotEligible: codes.FailedPrecondition,
 		fsm.ResizeUnsupported: codes.FailedPrecondition, fsm.ResizeTooLarge: codes.FailedPrecondition,
-		fsm.GroupChanged: codes.Aborted,
+		fsm.GroupChanged: codes.Aborted, fsm.StateChanged: codes.Aborted,
 		fsm.GroupResized: codes.FailedPrecondition, fsm.GroupResizing: codes.FailedPrecondition, fsm.GroupProtected: codes.FailedPrecondition,
 		fsm.BarrierOpen: codes.FailedPrecondition, fsm.BarrierUnsupported: codes.FailedPrecondition, fsm.BarrierBegun: codes.FailedPrecondition,
 		fsm.BarrierCompleted: codes.FailedPrecondition, fsm.ShardFailing: codes.FailedPrecondition, fsm.ShardUnowned: codes.FailedPrecondition,

@@ -89,6 +89,9 @@ func codeProposal(c *wire.Coder, p *fsm.Proposal) {
 		c.Uint64(&p.Fingerprint.A)
 		c.Uint64(&p.Fingerprint.B)
 	}
+	if p.Level >= fsm.Level9 {
+		c.Uint64(&p.SeenIndex)
+	}
 }
 
 // DecodeEntry reads a whole entry. Every error is an ErrEntry.

@@ -3,6 +3,7 @@ package scenario
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/weir-project/weir/fsm"
@@ -212,6 +213,24 @@ func dryRun(w *world, a *args, p *printer) error {
 }
 
 var errDryRun = errors.New("a dry run has changed the state")
+
+func showReports(w *world, _ *args, p *printer) error {
+	v := w.state.View()
+	all := slices.Collect(v.BarrierRecords())
+	for feed := range v.Changefeeds() {
+		all = slices.AppendSeq(all, v.Barriers(feed.ID))
+	}
+	for group := range v.Groups() {
+		all = slices.AppendSeq(all, v.GroupBarriers(&group))
+	}
+	for _, b := range all {
+		p.line("barrier opened at %d: recorded=%t writer=%s", b.OpenedAt, b.Record.Started, quote(string(b.Record.WriterNode)))
+		for r := range v.CountedReports(b.Key) {
+			p.line("  d%d %s on %s at=%d dropped=%d", r.Dispatcher, quote(r.Table), quote(string(r.Node)), r.At, r.DroppedAt)
+		}
+	}
+	return nil
+}
 
 func showBarriers(w *world, _ *args, p *printer) error {
 	v := w.state.View()

@@ -121,6 +121,7 @@ func inspectionVerbs() []verb {
 		{name: "orders", usage: "NODE", act: showOrders},
 		{name: "operators", usage: "", act: showOperators},
 		{name: "barriers", usage: "", act: showBarriers},
+		{name: "reports", usage: "", act: showReports},
 		{name: "history", usage: "DISPATCHER", act: showHistory},
 		{name: "explain", usage: "[$NAME|dispatcher DISPATCHER|operator OPERATOR|barrier CHANGEFEED ddl@TS|sync@TS|request ID]", act: explain},
 		{name: "dry-run", usage: "VERB PARAMETER...", act: dryRun},

@@ -119,11 +119,14 @@ func (w *world) stamp(p *fsm.Proposal, envelope []parameter) error {
 	p.RequestTimeMS = a.number("time", w.state.RequestTimeMS(), 64)
 	p.WallMS = int64(a.number("wall", 0, 63))
 	p.By = a.text("by", "")
+	if p.SeenIndex = a.number("seen", 0, 64); p.SeenIndex != 0 {
+		p.Level = fsm.Level9
+	}
 	if p.Request == "" {
 		p.RequestTimeMS = 0
 	}
 	if a.err == nil && len(a.keys) > 0 {
-		a.fail("%s= is not known before a verb: want term, level, req, time, wall or by (entry-term and times outside a batch)", a.keys[0].key)
+		a.fail("%s= is not known before a verb: want term, level, req, time, wall, by or seen (entry-term and times outside a batch)", a.keys[0].key)
 	}
 	return a.err
 }

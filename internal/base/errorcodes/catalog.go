@@ -49,6 +49,7 @@ var catalog = []section{
 		{"DISPATCHER_PINNED", "A pin allows the dispatcher only on one node.", "Run `weir dispatcher unpin`, or start that node."},
 		{"UNKNOWN_GROUP UNKNOWN_SHARD", "No group or shard has that name.", "List them with `weir group list` or `weir group shards`."},
 		{"GROUP_EXISTS", "A group has that name.", "Change it with `weir group update` or `weir group apply`, or choose another name."},
+		{"STATE_CHANGED", "The object has changed since the state that the request names in its header.", "Look at it, and decide again."},
 		{"GROUP_CHANGED", "The group or a shard has changed since the state on which the request was based.", "Check it, and decide again."},
 		{"GROUP_PAUSED", "The group is paused.", "Run `weir group resume`."},
 		{"GROUP_PROTECTED", "The group is protected from removal.", "If it is the right group, run `weir group update GROUP --no-protect`."},

@@ -88,7 +88,7 @@ func reasonCode(r fsm.Reason) codes.Code {
 		fsm.AlreadyBootstrapped, fsm.RequestIDReused, fsm.ServerExists, fsm.GroupExists:
 		return codes.AlreadyExists
 	case fsm.StaleTerm, fsm.EpochMismatch, fsm.NotOwner, fsm.StaleIncarnation, fsm.StaleExpire, fsm.ReportStale,
-		fsm.StaleCheckpoint, fsm.CheckpointTooFar, fsm.StalePermission, fsm.GroupChanged:
+		fsm.StaleCheckpoint, fsm.CheckpointTooFar, fsm.StalePermission, fsm.GroupChanged, fsm.StateChanged:
 		return codes.Aborted
 	case fsm.UnknownNode, fsm.UnknownChangefeed, fsm.UnknownTable, fsm.UnknownDispatcher, fsm.NoSuchOperator,
 		fsm.NodeExpired, fsm.UnknownBarrier, fsm.UnknownServer, fsm.NotRevoked, fsm.UnknownGroup, fsm.UnknownShard:
