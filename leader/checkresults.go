@@ -381,7 +381,7 @@ func (r *leaderTerm) suspectNodes(e *eligibility, feed fsm.Changefeed) (nodes []
 		}
 	}
 	for _, s := range suspects {
-		sinceMS := r.cfg.WallMS() - int64(e.view.Meta().TimeMS) + int64(s.LastMS)
+		sinceMS := e.view.WallMS(s.LastMS, r.cfg.WallMS())
 		nodes = append(nodes, health.FailsPlacements(s.Node, s.Reason, s.Detail, sinceMS))
 	}
 	slices.SortFunc(nodes, func(a, b health.SuspectNode) int { return cmp.Compare(a.Node, b.Node) })

@@ -15,6 +15,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/concern"
 )
 
 const (
@@ -40,7 +41,7 @@ type healthResults struct {
 	// sources is nil until the first inspection.
 	sources map[fsm.ChangefeedID]*health.Source
 	// differences has the findings of reconciliations. It lacks the changefeeds without any.
-	differences map[fsm.ChangefeedID][]inspection.Finding
+	differences map[fsm.ChangefeedID][]concern.Concern
 }
 
 type healthResult struct {
@@ -180,7 +181,7 @@ func (l *Leader) ObserveSource(feed fsm.Changefeed, report *inspection.Report, f
 }
 
 // ObserveTables replaces the findings of a changefeed's reconciliations. It does nothing if this server does not lead.
-func (l *Leader) ObserveTables(feed fsm.Changefeed, findings []inspection.Finding) {
+func (l *Leader) ObserveTables(feed fsm.Changefeed, findings []concern.Concern) {
 	r := l.current()
 	if r == nil {
 		return
@@ -192,7 +193,7 @@ func (l *Leader) ObserveTables(feed fsm.Changefeed, findings []inspection.Findin
 		return
 	}
 	if r.health.differences == nil {
-		r.health.differences = make(map[fsm.ChangefeedID][]inspection.Finding)
+		r.health.differences = make(map[fsm.ChangefeedID][]concern.Concern)
 	}
 	r.health.differences[feed.ID] = findings
 	r.health.troubles.Add(1)
@@ -240,7 +241,7 @@ func (r *leaderTerm) allHealth(onlyChanges bool) map[string]health.Health {
 		_, exists := view.ChangefeedByID(id)
 		return !exists && id <= view.Meta().LastChangefeed
 	})
-	maps.DeleteFunc(r.health.differences, func(id fsm.ChangefeedID, findings []inspection.Finding) bool {
+	maps.DeleteFunc(r.health.differences, func(id fsm.ChangefeedID, findings []concern.Concern) bool {
 		_, exists := view.ChangefeedByID(id)
 		return len(findings) == 0 || (!exists && id <= view.Meta().LastChangefeed)
 	})

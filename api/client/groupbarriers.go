@@ -138,6 +138,12 @@ func (c *Client) CancelBarrier(ctx context.Context, group, name string, force bo
 	return resp.GetBarrier(), err
 }
 
+// GroupBarrier returns one barrier of a group as it is now.
+func (c *Client) GroupBarrier(ctx context.Context, req *weirv1.GetGroupBarrierRequest) (*weirv1.GroupBarrier, error) {
+	resp, err := weirv1.NewGroupsClient(c).GetGroupBarrier(ctx, req)
+	return resp.GetBarrier(), err
+}
+
 // GroupBarriers lists a group's recent barriers, newest first, without their arrivals.
 func (c *Client) GroupBarriers(ctx context.Context, group string, read *weirv1.ReadOptions) ([]*weirv1.GroupBarrier, error) {
 	resp, err := weirv1.NewGroupsClient(c).ListGroupBarriers(ctx, &weirv1.ListGroupBarriersRequest{Read: read, Group: group})

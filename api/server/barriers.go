@@ -54,7 +54,7 @@ func (s *Server) ListBarriers(
 			resp.NextPageToken = pageToken{filters: filters, after: last}.String()
 			break
 		}
-		resp.Barriers = append(resp.Barriers, render.Barrier(view, b))
+		resp.Barriers = append(resp.Barriers, s.renderBarrier(view, b))
 		last = key
 	}
 	return resp, nil
@@ -121,11 +121,20 @@ func (s *Server) GetBarrier(ctx context.Context, req *weirv1.GetBarrierRequest) 
 			return nil, unknownBarrier(view, req.GetChangefeed(), key)
 		}
 	}
-	row := render.Barrier(view, b)
+	row := s.renderBarrier(view, b)
+	if req.GetRecord() {
+		row.Record = render.BarrierRecord(view, b)
+	}
 	if open {
 		render.ListMissing(view, b, row, int(req.GetMissing()))
 	}
 	return &weirv1.GetBarrierResponse{Header: header, Barrier: row}, nil
+}
+
+func (s *Server) renderBarrier(view *fsm.View, b fsm.Barrier) *weirv1.Barrier {
+	row := render.Barrier(view, b)
+	row.OpenedUnixMs = view.WallMS(b.OpenedMS, s.config.Wall())
+	return row
 }
 
 func unknownBarrier(view *fsm.View, feed string, key fsm.BarrierKey) error {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -13,9 +14,11 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/changefeed/health"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/concern"
 	"github.com/weir-project/weir/internal/base/identity"
 	"github.com/weir-project/weir/internal/rpc/nodewire"
 	"github.com/weir-project/weir/internal/rpc/outcome"
+	grouphealth "github.com/weir-project/weir/shards/health"
 )
 
 // The rules for changefeeds and groups are in dispatcher/changefeed/health, because their health has the same source as their concerns. Servers,
@@ -75,9 +78,12 @@ func (s *Server) concerns(ctx context.Context, view *fsm.View, wait time.Duratio
 			return nil, nil, err
 		}
 		groups = append(groups, e)
-		c.all = append(c.all, s.groupConcerns(e.view, e.group, &e.health)...)
+		c.addGroup(e.group, &e.health)
 	}
-	c.all = append(c.all, s.missingGroupConcerns(view)...)
+	missing := s.MissingGroups(view)
+	for _, name := range slices.Sorted(maps.Keys(missing)) {
+		c.addGroup(fsm.Changefeed{Name: name}, new(missing[name]))
+	}
 	c.checkRejectedNodes()
 	c.checkOperators()
 	c.checkCertificates()
@@ -105,16 +111,7 @@ func (c *concernList) add(x *weirv1.Concern) { c.all = append(c.all, x) }
 
 // sorted completes the concerns, and orders them by urgency and then by age.
 func (c *concernList) sorted() []*weirv1.Concern {
-	for _, x := range c.all {
-		if x.GetDetail() == "" {
-			x.Detail = strings.TrimSpace(x.GetSummary() + " " + x.GetCause())
-		}
-		// A new leader dates some concerns at its election, and cannot date others at all.
-		recorded, open := c.server.history.ConcernSince(x.GetReason(), x.GetSubject())
-		if open && recorded != 0 && (x.GetSinceUnixMs() == 0 || recorded < x.GetSinceUnixMs()) {
-			x.SinceUnixMs = recorded
-		}
-	}
+	c.complete()
 	slices.SortStableFunc(c.all, func(a, b *weirv1.Concern) int {
 		return cmp.Or(cmp.Compare(urgency(b), urgency(a)), cmp.Compare(a.GetSinceUnixMs(), b.GetSinceUnixMs()))
 	})
@@ -129,9 +126,12 @@ func urgency(x *weirv1.Concern) weirv1.Severity {
 	return x.GetSeverity()
 }
 
-// wall converts log time to Unix milliseconds.
-func (c *concernList) wall(logMS uint64) int64 {
-	return c.nowMS - int64(c.view.Meta().TimeMS) + int64(logMS)
+func (c *concernList) complete() []*weirv1.Concern {
+	for _, x := range c.all {
+		x.Detail = cmp.Or(x.GetDetail(), strings.TrimSpace(x.GetSummary()+" "+x.GetCause()))
+		c.server.history.Date(x)
+	}
+	return c.all
 }
 
 func (c *concernList) addChangefeed(feed fsm.Changefeed, h *health.Health) {
@@ -141,11 +141,23 @@ func (c *concernList) addChangefeed(feed fsm.Changefeed, h *health.Health) {
 	c.addSuspects(feed, h.Suspects)
 }
 
-func concernToProto(changefeed string, c *health.Concern) *weirv1.Concern {
+// addGroup names no changefeed, node or dispatcher, because tools that know no groups would act on those.
+func (c *concernList) addGroup(group fsm.Changefeed, h *grouphealth.Health) {
+	for i := range h.Concerns {
+		x := concernToProto("", &h.Concerns[i])
+		x.Subject, x.Group = groupSubject(group), group.Name
+		if x.GetReason() == grouphealth.ReasonNoWorker || (x.GetReason() == grouphealth.ReasonShardUnowned && h.Workers == 0) {
+			c.server.blameUnreachableLeader(x)
+		}
+		c.add(x)
+	}
+}
+
+func concernToProto(changefeed string, c *concern.Concern) *weirv1.Concern {
 	x := &weirv1.Concern{
-		Severity: warning, Reason: c.Reason, Subject: c.Subject, Summary: c.Summary, Cause: c.Cause, NextStep: c.NextStep,
-		Command: c.Command, Statement: c.Statement, SinceUnixMs: c.SinceMS, Index: c.Index, Changefeed: changefeed,
-		Dispatcher: uint64(c.Dispatcher),
+		Severity: warning, Reason: c.Reason, Subject: c.Subject, Summary: render.ValidText(c.Summary), Cause: render.ValidText(c.Cause),
+		Detail: render.ValidText(c.Detail), NextStep: c.NextStep, Command: c.Command, Statement: c.Statement, SinceUnixMs: c.SinceMS,
+		Index: c.Index, Changefeed: changefeed, Shard: c.Shard, Dispatcher: uint64(c.Dispatcher),
 	}
 	if c.NeedsAction {
 		x.Severity = actionRequired
@@ -174,7 +186,7 @@ func (c *concernList) checkOperators() {
 		}
 		x := &weirv1.Concern{
 			Severity: actionRequired, Reason: reasonOperatorStuck, Subject: fmt.Sprintf("%s operator %s", op.Kind, op.ID), Operator: uint64(op.ID),
-			Dispatcher: uint64(op.Dispatcher), Changefeed: op.Changefeed, Node: string(node.Name), SinceUnixMs: c.wall(op.DeadlineMS),
+			Dispatcher: uint64(op.Dispatcher), Changefeed: op.Changefeed, Node: string(node.Name), SinceUnixMs: c.view.WallMS(op.DeadlineMS, c.nowMS),
 			Index: op.StuckAt, Summary: fmt.Sprintf("The %s operator %s of %s is past its deadline.", op.Kind, op.ID, op.Changefeed),
 			Cause:    "It waits for " + cmp.Or(render.OperatorWaitsFor(c.view, op), "a start or a stop") + ".",
 			NextStep: "Check the node's log and sink. Fence the node if it hangs, or cancel the operator.",

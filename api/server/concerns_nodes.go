@@ -82,7 +82,7 @@ func (c *concernList) dateLosses(lost map[fsm.Incarnation]*weirv1.Concern) {
 			return
 		}
 		if x := lost[r.Incarnation]; x.GetIndex() == r.EndedAt {
-			x.SinceUnixMs = cmp.Or(r.WallMS, c.wall(r.EndedMS))
+			x.SinceUnixMs = cmp.Or(r.WallMS, c.view.WallMS(r.EndedMS, c.nowMS))
 			delete(lost, r.Incarnation)
 		}
 	}

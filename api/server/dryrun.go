@@ -22,15 +22,17 @@ func (s *Server) DryRun(ctx context.Context, req *weirv1.DryRunRequest) (*weirv1
 	if err != nil {
 		return nil, err
 	}
-	v, err := s.verdictFor(ctx, view, requested)
+	resp := &weirv1.DryRunResponse{Header: header, AtIndex: view.Meta().Index}
+	v, err := s.verdictFor(ctx, view, requested, resp)
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.DryRunResponse{Header: header, AtIndex: view.Meta().Index, Verdict: render.Verdict(view, v)}, nil
+	resp.Verdict = render.Verdict(view, v)
+	return resp, nil
 }
 
-// verdictFor is the dry run of [Server.mutate].
-func (s *Server) verdictFor(ctx context.Context, view *fsm.View, req mutation) (fsm.Verdict, error) {
+// verdictFor is the dry run of [Server.mutate]. It adds what else the request would end to resp.
+func (s *Server) verdictFor(ctx context.Context, view *fsm.View, req mutation, resp *weirv1.DryRunResponse) (fsm.Verdict, error) {
 	if first, retry := commands.CachedVerdict(view, req); retry {
 		return first, nil
 	}
@@ -42,6 +44,9 @@ func (s *Server) verdictFor(ctx context.Context, view *fsm.View, req mutation) (
 		}
 	}
 	if commands.NeedsAgent(view, req) {
+		if v := commands.CheckUnchanged(view, req); !v.OK() {
+			return v, nil
+		}
 		return s.coordinator.Jobs().DryRun(ctx, view, req)
 	}
 	command, err := commands.Of(view, req)
@@ -51,7 +56,9 @@ func (s *Server) verdictFor(ctx context.Context, view *fsm.View, req mutation) (
 	if v, exceeds := exceedsTeamQuota(ctx, view, req, command); exceeds {
 		return v, nil
 	}
-	return s.host.DryRun(view, s.host.Proposal(req.GetHeader(), req.GetHeader().GetRequestId(), command)), nil
+	v, diff := s.host.Preview(view, s.host.Proposal(req.GetHeader(), req.GetHeader().GetRequestId(), command))
+	resp.AlsoEnds = render.AlsoEnds(command, diff)
+	return v, nil
 }
 
 // dryRequest returns the wrapped request, or nil if there is none. A test checks that every field of the oneof is a

@@ -121,6 +121,9 @@ func (s *Server) GetGroupBarrier(ctx context.Context, req *weirv1.GetGroupBarrie
 	defer done()
 	out := s.renderGroupBarrier(view, group, b)
 	render.AddArrivals(out, view, b, seesArrivalsOf(ctx, group.Name))
+	if req.GetRecord() {
+		out.Record = render.BarrierRecord(view, b)
+	}
 	return &weirv1.GetGroupBarrierResponse{Header: header, Barrier: out}, nil
 }
 

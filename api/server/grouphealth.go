@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -77,10 +76,7 @@ func (s *Server) groupEvaluator(view *fsm.View, group fsm.Changefeed) *groupheal
 		}
 		return all
 	}
-	in.OpenFor = func(reason string) (time.Duration, bool) {
-		sinceMS, open := s.history.ConcernSince(reason, groupSubject(group))
-		return time.Duration(s.config.Wall()-sinceMS) * time.Millisecond, open && sinceMS != 0
-	}
+	in.Recorded = func(reason string) (int64, bool) { return s.history.ConcernSince(reason, groupSubject(group)) }
 	return grouphealth.New(in, group)
 }
 
@@ -91,12 +87,14 @@ func (s *Server) renderGroup(e *evaluatedGroup) *weirv1.Group {
 	view, group, h := e.view, e.group, &e.health
 	out := countedGroup(view, group, h)
 	out.Health = string(h.State)
-	out.Concerns, out.WatchedBy, out.Unwatched = s.groupConcerns(view, group, h), slices.Clone(h.WatchedBy), h.Unwatched
+	concerns := s.newConcernList(view)
+	concerns.addGroup(group, h)
+	out.Concerns, out.WatchedBy, out.Unwatched = concerns.complete(), slices.Clone(h.WatchedBy), h.Unwatched
 	if b, open := view.OpenGroupBarrier(group.ID); open {
 		out.Barrier = s.renderGroupBarrier(view, group, b)
 	}
 	out.Watermark = int64(group.Watermark.TS)
-	if out.GetWatermark() > 0 {
+	if source, ok := s.config.Soft.(reportSource); out.GetWatermark() > 0 || ok && source.HearsNumbers(view, group.ID) {
 		out.WatermarkHolder = s.watermarkHolder(view, group)
 	}
 	render.AddWorstShards(out, h)
@@ -130,7 +128,7 @@ func (s *Server) explainUnknownGroup(view *fsm.View, name string) error {
 	if name == "" { // the rejections under this name are those of agents and unknown groups, which a team must not see
 		return apierror.UnknownGroup(view, name)
 	}
-	for _, f := range s.groupEvaluator(view, fsm.Changefeed{Name: name}).EvaluateMissing().Findings {
+	for _, f := range s.groupEvaluator(view, fsm.Changefeed{Name: name}).EvaluateMissing().Concerns {
 		if f.NeedsAction {
 			return &apierror.RejectedError{
 				Verdict: fsm.Verdict{Reason: fsm.UnknownGroup, Facts: fsm.Facts{Changefeed: name}, Index: view.Meta().Index},
@@ -139,39 +137,6 @@ func (s *Server) explainUnknownGroup(view *fsm.View, name string) error {
 		}
 	}
 	return apierror.UnknownGroup(view, name)
-}
-
-func (s *Server) missingGroupConcerns(view *fsm.View) (concerns []*weirv1.Concern) {
-	missing := s.MissingGroups(view)
-	for _, name := range slices.Sorted(maps.Keys(missing)) {
-		concerns = append(concerns, s.groupConcerns(view, fsm.Changefeed{Name: name}, new(missing[name]))...)
-	}
-	return concerns
-}
-
-func (s *Server) groupConcerns(view *fsm.View, group fsm.Changefeed, h *grouphealth.Health) (concerns []*weirv1.Concern) {
-	logEpochMS := s.config.Wall() - int64(view.Meta().TimeMS)
-	for _, f := range h.Findings {
-		// Tools that predate groups read concerns too. They act on the fields that name a changefeed, node or dispatcher, so
-		// those stay empty.
-		x := &weirv1.Concern{
-			Severity: warning, Reason: f.Reason, Subject: groupSubject(group), Group: group.Name, Shard: f.Shard,
-			Detail: render.ValidText(f.Detail), NextStep: f.NextStep, Command: f.Command,
-			Summary: render.ValidText(f.Summary), Cause: render.ValidText(f.Cause),
-		}
-		unowned := f.Reason == grouphealth.ReasonNoWorker || (f.Reason == grouphealth.ReasonShardUnowned && h.Workers == 0)
-		if unowned {
-			s.blameUnreachableLeader(x)
-		}
-		if f.NeedsAction {
-			x.Severity = actionRequired
-		}
-		if f.SinceMS != 0 {
-			x.SinceUnixMs = logEpochMS + int64(f.SinceMS)
-		}
-		concerns = append(concerns, x)
-	}
-	return concerns
 }
 
 func countedGroup(view *fsm.View, group fsm.Changefeed, h *grouphealth.Health) *weirv1.Group {

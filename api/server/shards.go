@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 	"strconv"
+	"strings"
 	"sync"
 
 	"google.golang.org/grpc"
@@ -18,7 +19,7 @@ import (
 
 // ListShards implements weir.v1.
 func (s *Server) ListShards(ctx context.Context, req *weirv1.ListShardsRequest) (*weirv1.ListShardsResponse, error) {
-	filters := hashStrings("shards", req.GetGroup(), strconv.FormatBool(req.GetNotRunning()))
+	filters := hashStrings("shards", req.GetGroup(), strconv.FormatBool(req.GetNotRunning()), req.GetNameContains())
 	after, err := parseNumberPage(req.GetPageToken(), filters)
 	if err != nil {
 		return nil, err
@@ -34,9 +35,12 @@ func (s *Server) ListShards(ctx context.Context, req *weirv1.ListShardsRequest) 
 	}
 	resp := &weirv1.ListShardsResponse{Header: header}
 	evaluator := s.groupEvaluator(view, group)
-	logEpochMS := s.config.Wall() - int64(view.Meta().TimeMS)
+	nowMS, part := s.config.Wall(), strings.ToLower(req.GetNameContains())
 	attempts := sync.OnceValue(func() map[fsm.DispatcherID]uint64 { return s.nextAttempts(group) })
 	for t, d := range selectShards(view, group, req.GetShard(), fsm.TableID(after)) {
+		if !strings.Contains(strings.ToLower(t.Name), part) {
+			continue
+		}
 		working := evaluator.Working(d)
 		if req.GetNotRunning() && working {
 			continue
@@ -47,9 +51,9 @@ func (s *Server) ListShards(ctx context.Context, req *weirv1.ListShardsRequest) 
 		}
 		shard := render.Shard(view, t, d)
 		s.addProgress(shard, d)
-		shard.Working, shard.SinceUnixMs = working, max(logEpochMS+int64(d.PhaseMS), 0)
+		shard.Working, shard.SinceUnixMs = working, max(view.WallMS(d.PhaseMS, nowMS), 0)
 		if d.Phase == fsm.Absent && d.Failures > 0 && attempts()[d.ID] != 0 {
-			shard.NextAttemptUnixMs = logEpochMS + int64(attempts()[d.ID])
+			shard.NextAttemptUnixMs = view.WallMS(attempts()[d.ID], nowMS)
 		}
 		if reason, detail, found := evaluator.Obstacle(t, d); found {
 			render.SetProblem(shard, reason, detail)

@@ -24,6 +24,11 @@ func (s *Server) VerifyChangefeed(ctx context.Context, req *weirv1.VerifyChangef
 		s.coordinator.Verifications().Cancel(req)
 		return &weirv1.VerifyChangefeedResponse{Header: header}, nil
 	}
+	if seen := req.GetSeenIndex(); seen != 0 {
+		if v := view.CheckUnchanged(&fsm.ScheduleVerification{Name: req.GetName()}, seen); !v.OK() { // that command has the same object
+			return nil, s.host.Rejection(v)
+		}
+	}
 	waiting, cancel := longPoll(ctx, req.GetWaitMs())
 	defer cancel()
 	resp, err := s.coordinator.Verifications().Poll(waiting, view, req)

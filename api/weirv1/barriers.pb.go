@@ -591,7 +591,11 @@ type Barrier struct {
 	// The missing list is truncated.
 	MissingMore bool `protobuf:"varint,29,opt,name=missing_more,json=missingMore,proto3" json:"missing_more,omitempty"`
 	// Human-readable description of what an open barrier is waiting for.
-	WaitsFor      string `protobuf:"bytes,30,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
+	WaitsFor string `protobuf:"bytes,30,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
+	// Set only if GetBarrierRequest.record is.
+	Record *BarrierRecord `protobuf:"bytes,31,opt,name=record,proto3" json:"record,omitempty"`
+	// When it was opened, in Unix milliseconds. Set only by GetBarrier and ListBarriers.
+	OpenedUnixMs  int64 `protobuf:"varint,32,opt,name=opened_unix_ms,json=openedUnixMs,proto3" json:"opened_unix_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -836,6 +840,164 @@ func (x *Barrier) GetWaitsFor() string {
 	return ""
 }
 
+func (x *Barrier) GetRecord() *BarrierRecord {
+	if x != nil {
+		return x.Record
+	}
+	return nil
+}
+
+func (x *Barrier) GetOpenedUnixMs() int64 {
+	if x != nil {
+		return x.OpenedUnixMs
+	}
+	return 0
+}
+
+// BarrierRecord lists the reports that a barrier of a changefeed or a group has counted.
+type BarrierRecord struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// By dispatcher, and those of one dispatcher in order.
+	Reports []*CountedReport `protobuf:"bytes,1,rep,name=reports,proto3" json:"reports,omitempty"`
+	// Why the list lacks reports, as a sentence. It is empty if it lacks none.
+	Incomplete    string `protobuf:"bytes,2,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BarrierRecord) Reset() {
+	*x = BarrierRecord{}
+	mi := &file_weir_v1_barriers_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BarrierRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BarrierRecord) ProtoMessage() {}
+
+func (x *BarrierRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_barriers_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BarrierRecord.ProtoReflect.Descriptor instead.
+func (*BarrierRecord) Descriptor() ([]byte, []int) {
+	return file_weir_v1_barriers_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *BarrierRecord) GetReports() []*CountedReport {
+	if x != nil {
+		return x.Reports
+	}
+	return nil
+}
+
+func (x *BarrierRecord) GetIncomplete() string {
+	if x != nil {
+		return x.Incomplete
+	}
+	return ""
+}
+
+// CountedReport is an owner's report that it has reached a barrier.
+type CountedReport struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Dispatcher uint64                 `protobuf:"varint,1,opt,name=dispatcher,proto3" json:"dispatcher,omitempty"`
+	// The name of a shard, or SCHEMA.NAME. It is empty for a changefeed's trigger.
+	Table string `protobuf:"bytes,2,opt,name=table,proto3" json:"table,omitempty"`
+	// The owner, and its epoch or fencing token.
+	Node  string `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`
+	Token uint64 `protobuf:"varint,4,opt,name=token,proto3" json:"token,omitempty"`
+	// Log index of the report.
+	At uint64 `protobuf:"varint,5,opt,name=at,proto3" json:"at,omitempty"`
+	// Log index from which it no longer counted, or 0. A shard's report ends with its owner, and a dispatcher's when a successor reports.
+	DroppedAt     uint64 `protobuf:"varint,6,opt,name=dropped_at,json=droppedAt,proto3" json:"dropped_at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CountedReport) Reset() {
+	*x = CountedReport{}
+	mi := &file_weir_v1_barriers_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CountedReport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CountedReport) ProtoMessage() {}
+
+func (x *CountedReport) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_barriers_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CountedReport.ProtoReflect.Descriptor instead.
+func (*CountedReport) Descriptor() ([]byte, []int) {
+	return file_weir_v1_barriers_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *CountedReport) GetDispatcher() uint64 {
+	if x != nil {
+		return x.Dispatcher
+	}
+	return 0
+}
+
+func (x *CountedReport) GetTable() string {
+	if x != nil {
+		return x.Table
+	}
+	return ""
+}
+
+func (x *CountedReport) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *CountedReport) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *CountedReport) GetAt() uint64 {
+	if x != nil {
+		return x.At
+	}
+	return 0
+}
+
+func (x *CountedReport) GetDroppedAt() uint64 {
+	if x != nil {
+		return x.DroppedAt
+	}
+	return 0
+}
+
 // ListBarriersRequest requests a page of barriers.
 type ListBarriersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -854,7 +1016,7 @@ type ListBarriersRequest struct {
 
 func (x *ListBarriersRequest) Reset() {
 	*x = ListBarriersRequest{}
-	mi := &file_weir_v1_barriers_proto_msgTypes[4]
+	mi := &file_weir_v1_barriers_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -866,7 +1028,7 @@ func (x *ListBarriersRequest) String() string {
 func (*ListBarriersRequest) ProtoMessage() {}
 
 func (x *ListBarriersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_barriers_proto_msgTypes[4]
+	mi := &file_weir_v1_barriers_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -879,7 +1041,7 @@ func (x *ListBarriersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBarriersRequest.ProtoReflect.Descriptor instead.
 func (*ListBarriersRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_barriers_proto_rawDescGZIP(), []int{4}
+	return file_weir_v1_barriers_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ListBarriersRequest) GetRead() *ReadOptions {
@@ -930,7 +1092,7 @@ type ListBarriersResponse struct {
 
 func (x *ListBarriersResponse) Reset() {
 	*x = ListBarriersResponse{}
-	mi := &file_weir_v1_barriers_proto_msgTypes[5]
+	mi := &file_weir_v1_barriers_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -942,7 +1104,7 @@ func (x *ListBarriersResponse) String() string {
 func (*ListBarriersResponse) ProtoMessage() {}
 
 func (x *ListBarriersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_barriers_proto_msgTypes[5]
+	mi := &file_weir_v1_barriers_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -955,7 +1117,7 @@ func (x *ListBarriersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBarriersResponse.ProtoReflect.Descriptor instead.
 func (*ListBarriersResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_barriers_proto_rawDescGZIP(), []int{5}
+	return file_weir_v1_barriers_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ListBarriersResponse) GetHeader() *ResponseHeader {
@@ -988,14 +1150,16 @@ type GetBarrierRequest struct {
 	Run uint64    `protobuf:"varint,3,opt,name=run,proto3" json:"run,omitempty"`
 	At  *Position `protobuf:"bytes,4,opt,name=at,proto3" json:"at,omitempty"`
 	// Maximum length of Barrier.missing. Defaults to 20 and is capped at 1,000.
-	Missing       uint32 `protobuf:"varint,5,opt,name=missing,proto3" json:"missing,omitempty"`
+	Missing uint32 `protobuf:"varint,5,opt,name=missing,proto3" json:"missing,omitempty"`
+	// Also return Barrier.record.
+	Record        bool `protobuf:"varint,6,opt,name=record,proto3" json:"record,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetBarrierRequest) Reset() {
 	*x = GetBarrierRequest{}
-	mi := &file_weir_v1_barriers_proto_msgTypes[6]
+	mi := &file_weir_v1_barriers_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1007,7 +1171,7 @@ func (x *GetBarrierRequest) String() string {
 func (*GetBarrierRequest) ProtoMessage() {}
 
 func (x *GetBarrierRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_barriers_proto_msgTypes[6]
+	mi := &file_weir_v1_barriers_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1020,7 +1184,7 @@ func (x *GetBarrierRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBarrierRequest.ProtoReflect.Descriptor instead.
 func (*GetBarrierRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_barriers_proto_rawDescGZIP(), []int{6}
+	return file_weir_v1_barriers_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *GetBarrierRequest) GetRead() *ReadOptions {
@@ -1058,6 +1222,13 @@ func (x *GetBarrierRequest) GetMissing() uint32 {
 	return 0
 }
 
+func (x *GetBarrierRequest) GetRecord() bool {
+	if x != nil {
+		return x.Record
+	}
+	return false
+}
+
 // GetBarrierResponse holds the barrier.
 type GetBarrierResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1069,7 +1240,7 @@ type GetBarrierResponse struct {
 
 func (x *GetBarrierResponse) Reset() {
 	*x = GetBarrierResponse{}
-	mi := &file_weir_v1_barriers_proto_msgTypes[7]
+	mi := &file_weir_v1_barriers_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1081,7 +1252,7 @@ func (x *GetBarrierResponse) String() string {
 func (*GetBarrierResponse) ProtoMessage() {}
 
 func (x *GetBarrierResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_barriers_proto_msgTypes[7]
+	mi := &file_weir_v1_barriers_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1094,7 +1265,7 @@ func (x *GetBarrierResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBarrierResponse.ProtoReflect.Descriptor instead.
 func (*GetBarrierResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_barriers_proto_rawDescGZIP(), []int{7}
+	return file_weir_v1_barriers_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *GetBarrierResponse) GetHeader() *ResponseHeader {
@@ -1128,7 +1299,7 @@ type DecideBarrierRequest struct {
 
 func (x *DecideBarrierRequest) Reset() {
 	*x = DecideBarrierRequest{}
-	mi := &file_weir_v1_barriers_proto_msgTypes[8]
+	mi := &file_weir_v1_barriers_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1140,7 +1311,7 @@ func (x *DecideBarrierRequest) String() string {
 func (*DecideBarrierRequest) ProtoMessage() {}
 
 func (x *DecideBarrierRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_barriers_proto_msgTypes[8]
+	mi := &file_weir_v1_barriers_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1153,7 +1324,7 @@ func (x *DecideBarrierRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecideBarrierRequest.ProtoReflect.Descriptor instead.
 func (*DecideBarrierRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_barriers_proto_rawDescGZIP(), []int{8}
+	return file_weir_v1_barriers_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *DecideBarrierRequest) GetHeader() *RequestHeader {
@@ -1208,7 +1379,7 @@ type DecideBarrierResponse struct {
 
 func (x *DecideBarrierResponse) Reset() {
 	*x = DecideBarrierResponse{}
-	mi := &file_weir_v1_barriers_proto_msgTypes[9]
+	mi := &file_weir_v1_barriers_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1220,7 +1391,7 @@ func (x *DecideBarrierResponse) String() string {
 func (*DecideBarrierResponse) ProtoMessage() {}
 
 func (x *DecideBarrierResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_barriers_proto_msgTypes[9]
+	mi := &file_weir_v1_barriers_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1233,7 +1404,7 @@ func (x *DecideBarrierResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecideBarrierResponse.ProtoReflect.Descriptor instead.
 func (*DecideBarrierResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_barriers_proto_rawDescGZIP(), []int{9}
+	return file_weir_v1_barriers_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DecideBarrierResponse) GetHeader() *ResponseHeader {
@@ -1260,7 +1431,7 @@ type Arrival struct {
 
 func (x *Arrival) Reset() {
 	*x = Arrival{}
-	mi := &file_weir_v1_barriers_proto_msgTypes[10]
+	mi := &file_weir_v1_barriers_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1272,7 +1443,7 @@ func (x *Arrival) String() string {
 func (*Arrival) ProtoMessage() {}
 
 func (x *Arrival) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_barriers_proto_msgTypes[10]
+	mi := &file_weir_v1_barriers_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1285,7 +1456,7 @@ func (x *Arrival) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Arrival.ProtoReflect.Descriptor instead.
 func (*Arrival) Descriptor() ([]byte, []int) {
-	return file_weir_v1_barriers_proto_rawDescGZIP(), []int{10}
+	return file_weir_v1_barriers_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Arrival) GetShard() string {
@@ -1354,7 +1525,7 @@ const file_weir_v1_barriers_proto_rawDesc = "" +
 	"\x05epoch\x18\t \x01(\x04R\x05epoch\x12\x1a\n" +
 	"\boperator\x18\n" +
 	" \x01(\x04R\boperator\x12-\n" +
-	"\bposition\x18\v \x01(\v2\x11.weir.v1.PositionR\bposition\"\xd5\a\n" +
+	"\bposition\x18\v \x01(\v2\x11.weir.v1.PositionR\bposition\"\xab\b\n" +
 	"\aBarrier\x12\x1e\n" +
 	"\n" +
 	"changefeed\x18\x01 \x01(\tR\n" +
@@ -1394,7 +1565,24 @@ const file_weir_v1_barriers_proto_rawDesc = "" +
 	"\bunpassed\x18\x1b \x01(\x04R\bunpassed\x121\n" +
 	"\amissing\x18\x1c \x03(\v2\x17.weir.v1.BarrierMissingR\amissing\x12!\n" +
 	"\fmissing_more\x18\x1d \x01(\bR\vmissingMore\x12\x1b\n" +
-	"\twaits_for\x18\x1e \x01(\tR\bwaitsFor\"\xb1\x01\n" +
+	"\twaits_for\x18\x1e \x01(\tR\bwaitsFor\x12.\n" +
+	"\x06record\x18\x1f \x01(\v2\x16.weir.v1.BarrierRecordR\x06record\x12$\n" +
+	"\x0eopened_unix_ms\x18  \x01(\x03R\fopenedUnixMs\"a\n" +
+	"\rBarrierRecord\x120\n" +
+	"\areports\x18\x01 \x03(\v2\x16.weir.v1.CountedReportR\areports\x12\x1e\n" +
+	"\n" +
+	"incomplete\x18\x02 \x01(\tR\n" +
+	"incomplete\"\x9e\x01\n" +
+	"\rCountedReport\x12\x1e\n" +
+	"\n" +
+	"dispatcher\x18\x01 \x01(\x04R\n" +
+	"dispatcher\x12\x14\n" +
+	"\x05table\x18\x02 \x01(\tR\x05table\x12\x12\n" +
+	"\x04node\x18\x03 \x01(\tR\x04node\x12\x14\n" +
+	"\x05token\x18\x04 \x01(\x04R\x05token\x12\x0e\n" +
+	"\x02at\x18\x05 \x01(\x04R\x02at\x12\x1d\n" +
+	"\n" +
+	"dropped_at\x18\x06 \x01(\x04R\tdroppedAt\"\xb1\x01\n" +
 	"\x13ListBarriersRequest\x12(\n" +
 	"\x04read\x18\x01 \x01(\v2\x14.weir.v1.ReadOptionsR\x04read\x12\x1e\n" +
 	"\n" +
@@ -1407,7 +1595,7 @@ const file_weir_v1_barriers_proto_rawDesc = "" +
 	"\x14ListBarriersResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12,\n" +
 	"\bbarriers\x18\x02 \x03(\v2\x10.weir.v1.BarrierR\bbarriers\x12&\n" +
-	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"\xac\x01\n" +
+	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"\xc4\x01\n" +
 	"\x11GetBarrierRequest\x12(\n" +
 	"\x04read\x18\x01 \x01(\v2\x14.weir.v1.ReadOptionsR\x04read\x12\x1e\n" +
 	"\n" +
@@ -1415,7 +1603,8 @@ const file_weir_v1_barriers_proto_rawDesc = "" +
 	"changefeed\x12\x10\n" +
 	"\x03run\x18\x03 \x01(\x04R\x03run\x12!\n" +
 	"\x02at\x18\x04 \x01(\v2\x11.weir.v1.PositionR\x02at\x12\x18\n" +
-	"\amissing\x18\x05 \x01(\rR\amissing\"q\n" +
+	"\amissing\x18\x05 \x01(\rR\amissing\x12\x16\n" +
+	"\x06record\x18\x06 \x01(\bR\x06record\"q\n" +
 	"\x12GetBarrierResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12*\n" +
 	"\abarrier\x18\x02 \x01(\v2\x10.weir.v1.BarrierR\abarrier\"\xf1\x01\n" +
@@ -1480,7 +1669,7 @@ func file_weir_v1_barriers_proto_rawDescGZIP() []byte {
 }
 
 var file_weir_v1_barriers_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_weir_v1_barriers_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_weir_v1_barriers_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_weir_v1_barriers_proto_goTypes = []any{
 	(Influence)(0),                // 0: weir.v1.Influence
 	(BarrierStatus)(0),            // 1: weir.v1.BarrierStatus
@@ -1490,60 +1679,64 @@ var file_weir_v1_barriers_proto_goTypes = []any{
 	(*BarrierSpec)(nil),           // 5: weir.v1.BarrierSpec
 	(*BarrierMissing)(nil),        // 6: weir.v1.BarrierMissing
 	(*Barrier)(nil),               // 7: weir.v1.Barrier
-	(*ListBarriersRequest)(nil),   // 8: weir.v1.ListBarriersRequest
-	(*ListBarriersResponse)(nil),  // 9: weir.v1.ListBarriersResponse
-	(*GetBarrierRequest)(nil),     // 10: weir.v1.GetBarrierRequest
-	(*GetBarrierResponse)(nil),    // 11: weir.v1.GetBarrierResponse
-	(*DecideBarrierRequest)(nil),  // 12: weir.v1.DecideBarrierRequest
-	(*DecideBarrierResponse)(nil), // 13: weir.v1.DecideBarrierResponse
-	(*Arrival)(nil),               // 14: weir.v1.Arrival
-	(*TableRef)(nil),              // 15: weir.v1.TableRef
-	(*TableSpec)(nil),             // 16: weir.v1.TableSpec
-	(*Span)(nil),                  // 17: weir.v1.Span
-	(Phase)(0),                    // 18: weir.v1.Phase
-	(*Position)(nil),              // 19: weir.v1.Position
-	(*ReadOptions)(nil),           // 20: weir.v1.ReadOptions
-	(*ResponseHeader)(nil),        // 21: weir.v1.ResponseHeader
-	(*RequestHeader)(nil),         // 22: weir.v1.RequestHeader
+	(*BarrierRecord)(nil),         // 8: weir.v1.BarrierRecord
+	(*CountedReport)(nil),         // 9: weir.v1.CountedReport
+	(*ListBarriersRequest)(nil),   // 10: weir.v1.ListBarriersRequest
+	(*ListBarriersResponse)(nil),  // 11: weir.v1.ListBarriersResponse
+	(*GetBarrierRequest)(nil),     // 12: weir.v1.GetBarrierRequest
+	(*GetBarrierResponse)(nil),    // 13: weir.v1.GetBarrierResponse
+	(*DecideBarrierRequest)(nil),  // 14: weir.v1.DecideBarrierRequest
+	(*DecideBarrierResponse)(nil), // 15: weir.v1.DecideBarrierResponse
+	(*Arrival)(nil),               // 16: weir.v1.Arrival
+	(*TableRef)(nil),              // 17: weir.v1.TableRef
+	(*TableSpec)(nil),             // 18: weir.v1.TableSpec
+	(*Span)(nil),                  // 19: weir.v1.Span
+	(Phase)(0),                    // 20: weir.v1.Phase
+	(*Position)(nil),              // 21: weir.v1.Position
+	(*ReadOptions)(nil),           // 22: weir.v1.ReadOptions
+	(*ResponseHeader)(nil),        // 23: weir.v1.ResponseHeader
+	(*RequestHeader)(nil),         // 24: weir.v1.RequestHeader
 }
 var file_weir_v1_barriers_proto_depIdxs = []int32{
-	15, // 0: weir.v1.TableRename.from:type_name -> weir.v1.TableRef
-	15, // 1: weir.v1.TableRename.to:type_name -> weir.v1.TableRef
+	17, // 0: weir.v1.TableRename.from:type_name -> weir.v1.TableRef
+	17, // 1: weir.v1.TableRename.to:type_name -> weir.v1.TableRef
 	0,  // 2: weir.v1.BarrierSpec.influence:type_name -> weir.v1.Influence
-	15, // 3: weir.v1.BarrierSpec.tables:type_name -> weir.v1.TableRef
-	15, // 4: weir.v1.BarrierSpec.drop:type_name -> weir.v1.TableRef
-	16, // 5: weir.v1.BarrierSpec.add:type_name -> weir.v1.TableSpec
+	17, // 3: weir.v1.BarrierSpec.tables:type_name -> weir.v1.TableRef
+	17, // 4: weir.v1.BarrierSpec.drop:type_name -> weir.v1.TableRef
+	18, // 5: weir.v1.BarrierSpec.add:type_name -> weir.v1.TableSpec
 	4,  // 6: weir.v1.BarrierSpec.rename:type_name -> weir.v1.TableRename
-	17, // 7: weir.v1.BarrierMissing.span:type_name -> weir.v1.Span
-	18, // 8: weir.v1.BarrierMissing.phase:type_name -> weir.v1.Phase
-	19, // 9: weir.v1.BarrierMissing.position:type_name -> weir.v1.Position
-	19, // 10: weir.v1.Barrier.at:type_name -> weir.v1.Position
+	19, // 7: weir.v1.BarrierMissing.span:type_name -> weir.v1.Span
+	20, // 8: weir.v1.BarrierMissing.phase:type_name -> weir.v1.Phase
+	21, // 9: weir.v1.BarrierMissing.position:type_name -> weir.v1.Position
+	21, // 10: weir.v1.Barrier.at:type_name -> weir.v1.Position
 	5,  // 11: weir.v1.Barrier.spec:type_name -> weir.v1.BarrierSpec
 	1,  // 12: weir.v1.Barrier.status:type_name -> weir.v1.BarrierStatus
 	2,  // 13: weir.v1.Barrier.result:type_name -> weir.v1.BarrierResult
 	6,  // 14: weir.v1.Barrier.missing:type_name -> weir.v1.BarrierMissing
-	20, // 15: weir.v1.ListBarriersRequest.read:type_name -> weir.v1.ReadOptions
-	21, // 16: weir.v1.ListBarriersResponse.header:type_name -> weir.v1.ResponseHeader
-	7,  // 17: weir.v1.ListBarriersResponse.barriers:type_name -> weir.v1.Barrier
-	20, // 18: weir.v1.GetBarrierRequest.read:type_name -> weir.v1.ReadOptions
-	19, // 19: weir.v1.GetBarrierRequest.at:type_name -> weir.v1.Position
-	21, // 20: weir.v1.GetBarrierResponse.header:type_name -> weir.v1.ResponseHeader
-	7,  // 21: weir.v1.GetBarrierResponse.barrier:type_name -> weir.v1.Barrier
-	22, // 22: weir.v1.DecideBarrierRequest.header:type_name -> weir.v1.RequestHeader
-	19, // 23: weir.v1.DecideBarrierRequest.at:type_name -> weir.v1.Position
-	3,  // 24: weir.v1.DecideBarrierRequest.decision:type_name -> weir.v1.BarrierDecision
-	21, // 25: weir.v1.DecideBarrierResponse.header:type_name -> weir.v1.ResponseHeader
-	8,  // 26: weir.v1.Barriers.ListBarriers:input_type -> weir.v1.ListBarriersRequest
-	10, // 27: weir.v1.Barriers.GetBarrier:input_type -> weir.v1.GetBarrierRequest
-	12, // 28: weir.v1.Barriers.DecideBarrier:input_type -> weir.v1.DecideBarrierRequest
-	9,  // 29: weir.v1.Barriers.ListBarriers:output_type -> weir.v1.ListBarriersResponse
-	11, // 30: weir.v1.Barriers.GetBarrier:output_type -> weir.v1.GetBarrierResponse
-	13, // 31: weir.v1.Barriers.DecideBarrier:output_type -> weir.v1.DecideBarrierResponse
-	29, // [29:32] is the sub-list for method output_type
-	26, // [26:29] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	8,  // 15: weir.v1.Barrier.record:type_name -> weir.v1.BarrierRecord
+	9,  // 16: weir.v1.BarrierRecord.reports:type_name -> weir.v1.CountedReport
+	22, // 17: weir.v1.ListBarriersRequest.read:type_name -> weir.v1.ReadOptions
+	23, // 18: weir.v1.ListBarriersResponse.header:type_name -> weir.v1.ResponseHeader
+	7,  // 19: weir.v1.ListBarriersResponse.barriers:type_name -> weir.v1.Barrier
+	22, // 20: weir.v1.GetBarrierRequest.read:type_name -> weir.v1.ReadOptions
+	21, // 21: weir.v1.GetBarrierRequest.at:type_name -> weir.v1.Position
+	23, // 22: weir.v1.GetBarrierResponse.header:type_name -> weir.v1.ResponseHeader
+	7,  // 23: weir.v1.GetBarrierResponse.barrier:type_name -> weir.v1.Barrier
+	24, // 24: weir.v1.DecideBarrierRequest.header:type_name -> weir.v1.RequestHeader
+	21, // 25: weir.v1.DecideBarrierRequest.at:type_name -> weir.v1.Position
+	3,  // 26: weir.v1.DecideBarrierRequest.decision:type_name -> weir.v1.BarrierDecision
+	23, // 27: weir.v1.DecideBarrierResponse.header:type_name -> weir.v1.ResponseHeader
+	10, // 28: weir.v1.Barriers.ListBarriers:input_type -> weir.v1.ListBarriersRequest
+	12, // 29: weir.v1.Barriers.GetBarrier:input_type -> weir.v1.GetBarrierRequest
+	14, // 30: weir.v1.Barriers.DecideBarrier:input_type -> weir.v1.DecideBarrierRequest
+	11, // 31: weir.v1.Barriers.ListBarriers:output_type -> weir.v1.ListBarriersResponse
+	13, // 32: weir.v1.Barriers.GetBarrier:output_type -> weir.v1.GetBarrierResponse
+	15, // 33: weir.v1.Barriers.DecideBarrier:output_type -> weir.v1.DecideBarrierResponse
+	31, // [31:34] is the sub-list for method output_type
+	28, // [28:31] is the sub-list for method input_type
+	28, // [28:28] is the sub-list for extension type_name
+	28, // [28:28] is the sub-list for extension extendee
+	0,  // [0:28] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_barriers_proto_init() }
@@ -1560,7 +1753,7 @@ func file_weir_v1_barriers_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_barriers_proto_rawDesc), len(file_weir_v1_barriers_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   11,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

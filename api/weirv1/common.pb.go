@@ -204,7 +204,11 @@ type RequestHeader struct {
 	// Optional, at most 64 bytes. It identifies the request in place of its body: the same id and fingerprint return the original
 	// verdict whatever the body is. Set it if the body depends on earlier reads, and may therefore differ in a retry. It must be
 	// different for every different request. It is not allowed in the requests of nodes.
-	Fingerprint   string `protobuf:"bytes,4,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"`
+	Fingerprint string `protobuf:"bytes,4,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"`
+	// Optional: the ResponseHeader.index of the state on which a person has decided. The request is rejected (STATE_CHANGED) if its object
+	// has since been created, has got another status or owner, or was changed by another request. Every request that the console sends
+	// accepts it, and the others are rejected as malformed.
+	SeenIndex     uint64 `protobuf:"varint,5,opt,name=seen_index,json=seenIndex,proto3" json:"seen_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -265,6 +269,13 @@ func (x *RequestHeader) GetFingerprint() string {
 		return x.Fingerprint
 	}
 	return ""
+}
+
+func (x *RequestHeader) GetSeenIndex() uint64 {
+	if x != nil {
+		return x.SeenIndex
+	}
+	return 0
 }
 
 // ResponseHeader identifies the state that a response is based on.
@@ -887,13 +898,15 @@ var File_weir_v1_common_proto protoreflect.FileDescriptor
 
 const file_weir_v1_common_proto_rawDesc = "" +
 	"\n" +
-	"\x14weir/v1/common.proto\x12\aweir.v1\"\x88\x01\n" +
+	"\x14weir/v1/common.proto\x12\aweir.v1\"\xa7\x01\n" +
 	"\rRequestHeader\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12&\n" +
 	"\x0frequest_time_ms\x18\x02 \x01(\x04R\rrequestTimeMs\x12\x0e\n" +
 	"\x02by\x18\x03 \x01(\tR\x02by\x12 \n" +
-	"\vfingerprint\x18\x04 \x01(\tR\vfingerprint\"\xbb\x01\n" +
+	"\vfingerprint\x18\x04 \x01(\tR\vfingerprint\x12\x1d\n" +
+	"\n" +
+	"seen_index\x18\x05 \x01(\x04R\tseenIndex\"\xbb\x01\n" +
 	"\x0eResponseHeader\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1e\n" +

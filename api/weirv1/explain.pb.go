@@ -1510,8 +1510,10 @@ type DryRunResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Header *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	// Log index of the state that the request was evaluated against.
-	AtIndex       uint64   `protobuf:"varint,2,opt,name=at_index,json=atIndex,proto3" json:"at_index,omitempty"`
-	Verdict       *Verdict `protobuf:"bytes,3,opt,name=verdict,proto3" json:"verdict,omitempty"`
+	AtIndex uint64   `protobuf:"varint,2,opt,name=at_index,json=atIndex,proto3" json:"at_index,omitempty"`
+	Verdict *Verdict `protobuf:"bytes,3,opt,name=verdict,proto3" json:"verdict,omitempty"`
+	// What an accepted request would end besides its own object, as phrases for people, such as "the open barrier nightly".
+	AlsoEnds      []string `protobuf:"bytes,4,rep,name=also_ends,json=alsoEnds,proto3" json:"also_ends,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1563,6 +1565,13 @@ func (x *DryRunResponse) GetAtIndex() uint64 {
 func (x *DryRunResponse) GetVerdict() *Verdict {
 	if x != nil {
 		return x.Verdict
+	}
+	return nil
+}
+
+func (x *DryRunResponse) GetAlsoEnds() []string {
+	if x != nil {
+		return x.AlsoEnds
 	}
 	return nil
 }
@@ -2031,11 +2040,12 @@ const file_weir_v1_explain_proto_rawDesc = "" +
 	"\areshard\x18$ \x01(\v2\x17.weir.v1.ReshardRequestH\x00R\areshard\x12I\n" +
 	"\x0frequest_barrier\x18% \x01(\v2\x1e.weir.v1.RequestBarrierRequestH\x00R\x0erequestBarrier\x12F\n" +
 	"\x0ecancel_barrier\x18& \x01(\v2\x1d.weir.v1.CancelBarrierRequestH\x00R\rcancelBarrierB\t\n" +
-	"\arequest\"\x88\x01\n" +
+	"\arequest\"\xa5\x01\n" +
 	"\x0eDryRunResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x19\n" +
 	"\bat_index\x18\x02 \x01(\x04R\aatIndex\x12*\n" +
-	"\averdict\x18\x03 \x01(\v2\x10.weir.v1.VerdictR\averdict\"S\n" +
+	"\averdict\x18\x03 \x01(\v2\x10.weir.v1.VerdictR\averdict\x12\x1b\n" +
+	"\talso_ends\x18\x04 \x03(\tR\balsoEnds\"S\n" +
 	"\x11GetStateAtRequest\x12(\n" +
 	"\x04read\x18\x01 \x01(\v2\x14.weir.v1.ReadOptionsR\x04read\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\"\xd7\x05\n" +

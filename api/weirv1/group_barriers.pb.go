@@ -184,7 +184,12 @@ type GroupBarrier struct {
 	// "values_too_large", "superseded" or "store_restarted". It is empty if that happened below feature level 9.
 	CancelCode string `protobuf:"bytes,23,opt,name=cancel_code,json=cancelCode,proto3" json:"cancel_code,omitempty"`
 	// It is a checkpoint, so no shard waits for it.
-	Checkpoint    bool `protobuf:"varint,24,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
+	Checkpoint bool `protobuf:"varint,24,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
+	// The owner that was last given the action, also after the barrier has ended, and how many have been. It has no failure or running_ms.
+	LastActor *BarrierActor `protobuf:"bytes,25,opt,name=last_actor,json=lastActor,proto3" json:"last_actor,omitempty"`
+	Attempts  uint64        `protobuf:"varint,26,opt,name=attempts,proto3" json:"attempts,omitempty"`
+	// Set only if GetGroupBarrierRequest.record is.
+	Record        *BarrierRecord `protobuf:"bytes,27,opt,name=record,proto3" json:"record,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -387,6 +392,27 @@ func (x *GroupBarrier) GetCheckpoint() bool {
 	return false
 }
 
+func (x *GroupBarrier) GetLastActor() *BarrierActor {
+	if x != nil {
+		return x.LastActor
+	}
+	return nil
+}
+
+func (x *GroupBarrier) GetAttempts() uint64 {
+	if x != nil {
+		return x.Attempts
+	}
+	return 0
+}
+
+func (x *GroupBarrier) GetRecord() *BarrierRecord {
+	if x != nil {
+		return x.Record
+	}
+	return nil
+}
+
 // MissingShard is a shard that has not arrived at a barrier.
 type MissingShard struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -477,7 +503,9 @@ type BarrierActor struct {
 	// For how long it has had the permission.
 	RunningMs uint64 `protobuf:"varint,3,opt,name=running_ms,json=runningMs,proto3" json:"running_ms,omitempty"`
 	// The error with which the action keeps failing, as in MissingShard.detail. Only the leader knows it.
-	Failure       string `protobuf:"bytes,4,opt,name=failure,proto3" json:"failure,omitempty"`
+	Failure string `protobuf:"bytes,4,opt,name=failure,proto3" json:"failure,omitempty"`
+	// The shard's fencing token. Set only in last_actor.
+	Token         uint64 `protobuf:"varint,5,opt,name=token,proto3" json:"token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -538,6 +566,13 @@ func (x *BarrierActor) GetFailure() string {
 		return x.Failure
 	}
 	return ""
+}
+
+func (x *BarrierActor) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
 }
 
 // WatermarkHolder says what keeps a group's watermark from rising.
@@ -766,7 +801,9 @@ type GetGroupBarrierRequest struct {
 	// Respond when the barrier has ended, or after this time, which is capped at 30 s. The barrier need not have been opened yet.
 	WaitMs uint32 `protobuf:"varint,4,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
 	// GroupBarrier.number; 0 selects the newest barrier of that name.
-	Number        uint64 `protobuf:"varint,5,opt,name=number,proto3" json:"number,omitempty"`
+	Number uint64 `protobuf:"varint,5,opt,name=number,proto3" json:"number,omitempty"`
+	// Also return GroupBarrier.record.
+	Record        bool `protobuf:"varint,6,opt,name=record,proto3" json:"record,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -834,6 +871,13 @@ func (x *GetGroupBarrierRequest) GetNumber() uint64 {
 		return x.Number
 	}
 	return 0
+}
+
+func (x *GetGroupBarrierRequest) GetRecord() bool {
+	if x != nil {
+		return x.Record
+	}
+	return false
 }
 
 // GetGroupBarrierResponse holds the barrier.
@@ -1256,7 +1300,7 @@ var File_weir_v1_group_barriers_proto protoreflect.FileDescriptor
 
 const file_weir_v1_group_barriers_proto_rawDesc = "" +
 	"\n" +
-	"\x1cweir/v1/group_barriers.proto\x12\aweir.v1\x1a\x16weir/v1/barriers.proto\x1a\x14weir/v1/common.proto\"\xca\x06\n" +
+	"\x1cweir/v1/group_barriers.proto\x12\aweir.v1\x1a\x16weir/v1/barriers.proto\x1a\x14weir/v1/common.proto\"\xcc\a\n" +
 	"\fGroupBarrier\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -1286,19 +1330,24 @@ const file_weir_v1_group_barriers_proto_rawDesc = "" +
 	"cancelCode\x12\x1e\n" +
 	"\n" +
 	"checkpoint\x18\x18 \x01(\bR\n" +
-	"checkpoint\"z\n" +
+	"checkpoint\x124\n" +
+	"\n" +
+	"last_actor\x18\x19 \x01(\v2\x15.weir.v1.BarrierActorR\tlastActor\x12\x1a\n" +
+	"\battempts\x18\x1a \x01(\x04R\battempts\x12.\n" +
+	"\x06record\x18\x1b \x01(\v2\x16.weir.v1.BarrierRecordR\x06record\"z\n" +
 	"\fMissingShard\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\tR\x05shard\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x10\n" +
 	"\x03why\x18\x03 \x01(\tR\x03why\x12\x16\n" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\x12\x16\n" +
-	"\x06detail\x18\x05 \x01(\tR\x06detail\"q\n" +
+	"\x06detail\x18\x05 \x01(\tR\x06detail\"\x87\x01\n" +
 	"\fBarrierActor\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\tR\x05shard\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x1d\n" +
 	"\n" +
 	"running_ms\x18\x03 \x01(\x04R\trunningMs\x12\x18\n" +
-	"\afailure\x18\x04 \x01(\tR\afailure\"\x88\x01\n" +
+	"\afailure\x18\x04 \x01(\tR\afailure\x12\x14\n" +
+	"\x05token\x18\x05 \x01(\x04R\x05token\"\x88\x01\n" +
 	"\x0fWatermarkHolder\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\tR\x05shard\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x10\n" +
@@ -1316,13 +1365,14 @@ const file_weir_v1_group_barriers_proto_rawDesc = "" +
 	"checkpoint\"z\n" +
 	"\x16RequestBarrierResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12/\n" +
-	"\abarrier\x18\x02 \x01(\v2\x15.weir.v1.GroupBarrierR\abarrier\"\x9d\x01\n" +
+	"\abarrier\x18\x02 \x01(\v2\x15.weir.v1.GroupBarrierR\abarrier\"\xb5\x01\n" +
 	"\x16GetGroupBarrierRequest\x12(\n" +
 	"\x04read\x18\x01 \x01(\v2\x14.weir.v1.ReadOptionsR\x04read\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x12\n" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12\x17\n" +
 	"\await_ms\x18\x04 \x01(\rR\x06waitMs\x12\x16\n" +
-	"\x06number\x18\x05 \x01(\x04R\x06number\"{\n" +
+	"\x06number\x18\x05 \x01(\x04R\x06number\x12\x16\n" +
+	"\x06record\x18\x06 \x01(\bR\x06record\"{\n" +
 	"\x17GetGroupBarrierResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12/\n" +
 	"\abarrier\x18\x02 \x01(\v2\x15.weir.v1.GroupBarrierR\abarrier\"Z\n" +
@@ -1393,9 +1443,10 @@ var file_weir_v1_group_barriers_proto_goTypes = []any{
 	(*GetWatermarkRequest)(nil),       // 14: weir.v1.GetWatermarkRequest
 	(*GetWatermarkResponse)(nil),      // 15: weir.v1.GetWatermarkResponse
 	(*Arrival)(nil),                   // 16: weir.v1.Arrival
-	(*RequestHeader)(nil),             // 17: weir.v1.RequestHeader
-	(*ResponseHeader)(nil),            // 18: weir.v1.ResponseHeader
-	(*ReadOptions)(nil),               // 19: weir.v1.ReadOptions
+	(*BarrierRecord)(nil),             // 17: weir.v1.BarrierRecord
+	(*RequestHeader)(nil),             // 18: weir.v1.RequestHeader
+	(*ResponseHeader)(nil),            // 19: weir.v1.ResponseHeader
+	(*ReadOptions)(nil),               // 20: weir.v1.ReadOptions
 }
 var file_weir_v1_group_barriers_proto_depIdxs = []int32{
 	0,  // 0: weir.v1.GroupBarrier.state:type_name -> weir.v1.GroupBarrierState
@@ -1403,26 +1454,28 @@ var file_weir_v1_group_barriers_proto_depIdxs = []int32{
 	1,  // 2: weir.v1.GroupBarrier.arrivals_status:type_name -> weir.v1.ArrivalsStatus
 	3,  // 3: weir.v1.GroupBarrier.missing:type_name -> weir.v1.MissingShard
 	4,  // 4: weir.v1.GroupBarrier.actor:type_name -> weir.v1.BarrierActor
-	17, // 5: weir.v1.RequestBarrierRequest.header:type_name -> weir.v1.RequestHeader
-	18, // 6: weir.v1.RequestBarrierResponse.header:type_name -> weir.v1.ResponseHeader
-	2,  // 7: weir.v1.RequestBarrierResponse.barrier:type_name -> weir.v1.GroupBarrier
-	19, // 8: weir.v1.GetGroupBarrierRequest.read:type_name -> weir.v1.ReadOptions
-	18, // 9: weir.v1.GetGroupBarrierResponse.header:type_name -> weir.v1.ResponseHeader
-	2,  // 10: weir.v1.GetGroupBarrierResponse.barrier:type_name -> weir.v1.GroupBarrier
-	19, // 11: weir.v1.ListGroupBarriersRequest.read:type_name -> weir.v1.ReadOptions
-	18, // 12: weir.v1.ListGroupBarriersResponse.header:type_name -> weir.v1.ResponseHeader
-	2,  // 13: weir.v1.ListGroupBarriersResponse.barriers:type_name -> weir.v1.GroupBarrier
-	17, // 14: weir.v1.CancelBarrierRequest.header:type_name -> weir.v1.RequestHeader
-	18, // 15: weir.v1.CancelBarrierResponse.header:type_name -> weir.v1.ResponseHeader
-	2,  // 16: weir.v1.CancelBarrierResponse.barrier:type_name -> weir.v1.GroupBarrier
-	19, // 17: weir.v1.GetWatermarkRequest.read:type_name -> weir.v1.ReadOptions
-	18, // 18: weir.v1.GetWatermarkResponse.header:type_name -> weir.v1.ResponseHeader
-	5,  // 19: weir.v1.GetWatermarkResponse.holder:type_name -> weir.v1.WatermarkHolder
-	20, // [20:20] is the sub-list for method output_type
-	20, // [20:20] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	4,  // 5: weir.v1.GroupBarrier.last_actor:type_name -> weir.v1.BarrierActor
+	17, // 6: weir.v1.GroupBarrier.record:type_name -> weir.v1.BarrierRecord
+	18, // 7: weir.v1.RequestBarrierRequest.header:type_name -> weir.v1.RequestHeader
+	19, // 8: weir.v1.RequestBarrierResponse.header:type_name -> weir.v1.ResponseHeader
+	2,  // 9: weir.v1.RequestBarrierResponse.barrier:type_name -> weir.v1.GroupBarrier
+	20, // 10: weir.v1.GetGroupBarrierRequest.read:type_name -> weir.v1.ReadOptions
+	19, // 11: weir.v1.GetGroupBarrierResponse.header:type_name -> weir.v1.ResponseHeader
+	2,  // 12: weir.v1.GetGroupBarrierResponse.barrier:type_name -> weir.v1.GroupBarrier
+	20, // 13: weir.v1.ListGroupBarriersRequest.read:type_name -> weir.v1.ReadOptions
+	19, // 14: weir.v1.ListGroupBarriersResponse.header:type_name -> weir.v1.ResponseHeader
+	2,  // 15: weir.v1.ListGroupBarriersResponse.barriers:type_name -> weir.v1.GroupBarrier
+	18, // 16: weir.v1.CancelBarrierRequest.header:type_name -> weir.v1.RequestHeader
+	19, // 17: weir.v1.CancelBarrierResponse.header:type_name -> weir.v1.ResponseHeader
+	2,  // 18: weir.v1.CancelBarrierResponse.barrier:type_name -> weir.v1.GroupBarrier
+	20, // 19: weir.v1.GetWatermarkRequest.read:type_name -> weir.v1.ReadOptions
+	19, // 20: weir.v1.GetWatermarkResponse.header:type_name -> weir.v1.ResponseHeader
+	5,  // 21: weir.v1.GetWatermarkResponse.holder:type_name -> weir.v1.WatermarkHolder
+	22, // [22:22] is the sub-list for method output_type
+	22, // [22:22] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_group_barriers_proto_init() }

@@ -2471,7 +2471,9 @@ type ListShardsRequest struct {
 	// List only the shards that are not working.
 	NotRunning bool `protobuf:"varint,5,opt,name=not_running,json=notRunning,proto3" json:"not_running,omitempty"`
 	// List only the shard with this name.
-	Shard         string `protobuf:"bytes,6,opt,name=shard,proto3" json:"shard,omitempty"`
+	Shard string `protobuf:"bytes,6,opt,name=shard,proto3" json:"shard,omitempty"`
+	// List only the shards whose name contains this text, in any case.
+	NameContains  string `protobuf:"bytes,7,opt,name=name_contains,json=nameContains,proto3" json:"name_contains,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2544,6 +2546,13 @@ func (x *ListShardsRequest) GetNotRunning() bool {
 func (x *ListShardsRequest) GetShard() string {
 	if x != nil {
 		return x.Shard
+	}
+	return ""
+}
+
+func (x *ListShardsRequest) GetNameContains() string {
+	if x != nil {
+		return x.NameContains
 	}
 	return ""
 }
@@ -3130,7 +3139,7 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\"F\n" +
 	"\x13RemoveGroupResponse\x12/\n" +
-	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\"\xc6\x01\n" +
+	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\"\xeb\x01\n" +
 	"\x11ListShardsRequest\x12(\n" +
 	"\x04read\x18\x01 \x01(\v2\x14.weir.v1.ReadOptionsR\x04read\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x1b\n" +
@@ -3139,7 +3148,8 @@ const file_weir_v1_groups_proto_rawDesc = "" +
 	"page_token\x18\x04 \x01(\tR\tpageToken\x12\x1f\n" +
 	"\vnot_running\x18\x05 \x01(\bR\n" +
 	"notRunning\x12\x14\n" +
-	"\x05shard\x18\x06 \x01(\tR\x05shard\"\x95\x01\n" +
+	"\x05shard\x18\x06 \x01(\tR\x05shard\x12#\n" +
+	"\rname_contains\x18\a \x01(\tR\fnameContains\"\x95\x01\n" +
 	"\x12ListShardsResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12&\n" +
 	"\x06shards\x18\x02 \x03(\v2\x0e.weir.v1.ShardR\x06shards\x12&\n" +

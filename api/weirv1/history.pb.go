@@ -25,7 +25,7 @@ const (
 type HistoryEvent struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	UnixMs int64                  `protobuf:"varint,1,opt,name=unix_ms,json=unixMs,proto3" json:"unix_ms,omitempty"`
-	// One of request, leader, node, failure, schema, concern (a concern began) and resolved (it ended). More may be added.
+	// One of request, leader, node, failure, schema, barrier (that of a group has ended), concern (a concern began) and resolved (it ended). More may be added.
 	Kind string `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
 	// Not set unless the event is a problem.
 	Severity Severity `protobuf:"varint,3,opt,name=severity,proto3,enum=weir.v1.Severity" json:"severity,omitempty"`
@@ -47,8 +47,14 @@ type HistoryEvent struct {
 	Index uint64 `protobuf:"varint,14,opt,name=index,proto3" json:"index,omitempty"`
 	// Number of similar events that this one stands for, if more than one.
 	Count uint32 `protobuf:"varint,15,opt,name=count,proto3" json:"count,omitempty"`
-	// The shards that a failover or another operation has affected, up to 100. The summary has their number.
-	Shards        []string `protobuf:"bytes,16,rep,name=shards,proto3" json:"shards,omitempty"`
+	// The shards that a failover or another operation has affected, up to 100. shard_count is the number of all.
+	Shards     []string `protobuf:"bytes,16,rep,name=shards,proto3" json:"shards,omitempty"`
+	ShardCount uint32   `protobuf:"varint,17,opt,name=shard_count,json=shardCount,proto3" json:"shard_count,omitempty"`
+	// The node that a move has left; node is then its destination. The filter by node selects either.
+	FormerNode string `protobuf:"bytes,18,opt,name=former_node,json=formerNode,proto3" json:"former_node,omitempty"`
+	// A group's barrier by its name and number, or a changefeed's by its position and run.
+	Barrier       string `protobuf:"bytes,19,opt,name=barrier,proto3" json:"barrier,omitempty"`
+	BarrierNumber uint64 `protobuf:"varint,20,opt,name=barrier_number,json=barrierNumber,proto3" json:"barrier_number,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -193,6 +199,34 @@ func (x *HistoryEvent) GetShards() []string {
 		return x.Shards
 	}
 	return nil
+}
+
+func (x *HistoryEvent) GetShardCount() uint32 {
+	if x != nil {
+		return x.ShardCount
+	}
+	return 0
+}
+
+func (x *HistoryEvent) GetFormerNode() string {
+	if x != nil {
+		return x.FormerNode
+	}
+	return ""
+}
+
+func (x *HistoryEvent) GetBarrier() string {
+	if x != nil {
+		return x.Barrier
+	}
+	return ""
+}
+
+func (x *HistoryEvent) GetBarrierNumber() uint64 {
+	if x != nil {
+		return x.BarrierNumber
+	}
+	return 0
 }
 
 // ListEventsRequest requests a page of events.
@@ -773,7 +807,7 @@ var File_weir_v1_history_proto protoreflect.FileDescriptor
 
 const file_weir_v1_history_proto_rawDesc = "" +
 	"\n" +
-	"\x15weir/v1/history.proto\x12\aweir.v1\x1a\x14weir/v1/common.proto\x1a\x16weir/v1/overview.proto\"\x9b\x03\n" +
+	"\x15weir/v1/history.proto\x12\aweir.v1\x1a\x14weir/v1/common.proto\x1a\x16weir/v1/overview.proto\"\x9e\x04\n" +
 	"\fHistoryEvent\x12\x17\n" +
 	"\aunix_ms\x18\x01 \x01(\x03R\x06unixMs\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12-\n" +
@@ -793,7 +827,13 @@ const file_weir_v1_history_proto_rawDesc = "" +
 	"\x06server\x18\r \x01(\tR\x06server\x12\x14\n" +
 	"\x05index\x18\x0e \x01(\x04R\x05index\x12\x14\n" +
 	"\x05count\x18\x0f \x01(\rR\x05count\x12\x16\n" +
-	"\x06shards\x18\x10 \x03(\tR\x06shards\"\xc6\x02\n" +
+	"\x06shards\x18\x10 \x03(\tR\x06shards\x12\x1f\n" +
+	"\vshard_count\x18\x11 \x01(\rR\n" +
+	"shardCount\x12\x1f\n" +
+	"\vformer_node\x18\x12 \x01(\tR\n" +
+	"formerNode\x12\x18\n" +
+	"\abarrier\x18\x13 \x01(\tR\abarrier\x12%\n" +
+	"\x0ebarrier_number\x18\x14 \x01(\x04R\rbarrierNumber\"\xc6\x02\n" +
 	"\x11ListEventsRequest\x12(\n" +
 	"\x04read\x18\x01 \x01(\v2\x14.weir.v1.ReadOptionsR\x04read\x12\"\n" +
 	"\rsince_unix_ms\x18\x02 \x01(\x03R\vsinceUnixMs\x12\"\n" +

@@ -294,7 +294,9 @@ type VerifyChangefeedRequest struct {
 	// At most 30,000.
 	WaitMs uint32 `protobuf:"varint,6,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
 	// End the verification instead.
-	Cancel        bool `protobuf:"varint,7,opt,name=cancel,proto3" json:"cancel,omitempty"`
+	Cancel bool `protobuf:"varint,7,opt,name=cancel,proto3" json:"cancel,omitempty"`
+	// As in RequestHeader. Set it only in the first call.
+	SeenIndex     uint64 `protobuf:"varint,8,opt,name=seen_index,json=seenIndex,proto3" json:"seen_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -376,6 +378,13 @@ func (x *VerifyChangefeedRequest) GetCancel() bool {
 		return x.Cancel
 	}
 	return false
+}
+
+func (x *VerifyChangefeedRequest) GetSeenIndex() uint64 {
+	if x != nil {
+		return x.SeenIndex
+	}
+	return 0
 }
 
 // VerifyChangefeedResponse is the state of a verification.
@@ -875,7 +884,7 @@ const file_weir_v1_verifications_proto_rawDesc = "" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12-\n" +
 	"\bposition\x18\x02 \x01(\v2\x11.weir.v1.PositionR\bposition\x12\x18\n" +
 	"\areached\x18\x03 \x01(\bR\areached\x12\x1b\n" +
-	"\twaits_for\x18\x04 \x01(\tR\bwaitsFor\"\xc8\x01\n" +
+	"\twaits_for\x18\x04 \x01(\tR\bwaitsFor\"\xe7\x01\n" +
 	"\x17VerifyChangefeedRequest\x12(\n" +
 	"\x04read\x18\x01 \x01(\v2\x14.weir.v1.ReadOptionsR\x04read\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x0e\n" +
@@ -883,7 +892,9 @@ const file_weir_v1_verifications_proto_rawDesc = "" +
 	"\x06tables\x18\x04 \x03(\tR\x06tables\x12\x16\n" +
 	"\x06repair\x18\x05 \x01(\bR\x06repair\x12\x17\n" +
 	"\await_ms\x18\x06 \x01(\rR\x06waitMs\x12\x16\n" +
-	"\x06cancel\x18\a \x01(\bR\x06cancel\"\xbb\x02\n" +
+	"\x06cancel\x18\a \x01(\bR\x06cancel\x12\x1d\n" +
+	"\n" +
+	"seen_index\x18\b \x01(\x04R\tseenIndex\"\xbb\x02\n" +
 	"\x18VerifyChangefeedResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x12\n" +
 	"\x04done\x18\x02 \x01(\bR\x04done\x12\x12\n" +

@@ -154,7 +154,7 @@ func (s *serverStatus) groupsAndMissing() map[string]grouphealth.Health {
 
 func emitGroupConcerns(s serverStatus, emit func(float64, ...string)) {
 	for group, h := range s.groupsAndMissing() {
-		for _, f := range h.Findings {
+		for _, f := range h.Concerns {
 			emit(boolValue(f.NeedsAction), group, f.Reason)
 		}
 	}

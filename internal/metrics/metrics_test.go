@@ -18,9 +18,9 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/changefeed/health"
-	"github.com/weir-project/weir/dispatcher/changefeed/inspection"
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/concern"
 	"github.com/weir-project/weir/internal/base/identity"
 	"github.com/weir-project/weir/leader"
 	"github.com/weir-project/weir/raftnode"
@@ -52,7 +52,7 @@ func fullStatus() (dispatcher.Status, serverStatus) {
 			EveryMS: 2000, FinishedMS: 8000, NotCompared: 1,
 		}, Source: &health.Source{
 			ObservedMS: 9000,
-			WALStatus:  "extended", RetainedBytes: 600, SafeBytes: new(int64(400)), Findings: []inspection.Finding{
+			WALStatus:  "extended", RetainedBytes: 600, SafeBytes: new(int64(400)), Findings: []concern.Concern{
 				{Reason: "PUBLICATION_ALTERED", NeedsAction: true},
 				{Reason: "PUBLICATION_ALTERED", NeedsAction: true},
 				{Reason: "SLOT_AT_RISK"},
@@ -72,7 +72,7 @@ func fullStatus() (dispatcher.Status, serverStatus) {
 			Lag:   &grouphealth.Lag{Shard: "0", LagMS: 1500, LimitMS: 60_000},
 			Worst: []grouphealth.Trouble{{Shard: "1", Reason: "SHARD_PARKED"}}, HighestLags: []grouphealth.Lag{{Shard: "0", LagMS: 1500}},
 			Watermark: 17, Barriers: &grouphealth.Barriers{Opened: 2, SinceCompletedMS: new(uint64(1500))},
-			State: grouphealth.Degraded, Shards: 4, Parked: 1, Findings: []grouphealth.Finding{{Reason: "SHARD_PARKED", NeedsAction: true}},
+			State: grouphealth.Degraded, Shards: 4, Parked: 1, Concerns: []concern.Concern{{Reason: "SHARD_PARKED", NeedsAction: true}},
 		}},
 		leases: []leader.LeaseInfo{{Node: "n1", Heard: true, HeardAge: 100 * time.Millisecond, GateOpen: true}},
 		watermarks: []leader.WatermarkInfo{

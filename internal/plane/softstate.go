@@ -8,6 +8,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/changefeed/inspection"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/concern"
 	"github.com/weir-project/weir/internal/base/liveness"
 	"github.com/weir-project/weir/leader"
 	"github.com/weir-project/weir/leader/scheduler"
@@ -37,7 +38,7 @@ func (s softState) ObserveSource(feed fsm.Changefeed, report *inspection.Report,
 }
 
 // ObserveTables lets the API server report the findings of reconciliations.
-func (s softState) ObserveTables(feed fsm.Changefeed, findings []inspection.Finding) {
+func (s softState) ObserveTables(feed fsm.Changefeed, findings []concern.Concern) {
 	s.leader.ObserveTables(feed, findings)
 }
 

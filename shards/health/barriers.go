@@ -8,6 +8,7 @@ import (
 
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/concern"
 )
 
 // The reason codes about barriers. Workers also report the last two as stalls.
@@ -193,28 +194,28 @@ func (e *Evaluator) barrierProblems(c *census) []problem {
 	return nil
 }
 
-func (e *Evaluator) waitingBarrier(c *census, b fsm.Barrier) (Finding, bool) {
+func (e *Evaluator) waitingBarrier(c *census, b fsm.Barrier) (concern.Concern, bool) {
 	if b.Checkpoint { // no shard waits; see checkpointProblems
-		return Finding{}, false
+		return concern.Concern{}, false
 	}
 	openMS := e.meta.TimeMS - b.OpenedMS
 	// No outage cancels a barrier in the stream, so the shards that have found it wait for a person.
 	isObstructed := !b.Requested() && !b.Begun() && (c.obstructing.count > 0 || e.View.BarrierOutage(&e.group).Code != 0)
 	isBrief := !isObstructed && openMS < min(briefBarrierMS, (b.DeadlineMS-b.OpenedMS)/4)
 	if isBrief && !b.Begun() {
-		return Finding{}, false
+		return concern.Concern{}, false
 	}
 	w, arguments := e.WaitOf(b), fsm.GroupArguments(e.group.Name, b.Name)
-	f := Finding{
-		Reason: ReasonBarrierWaiting, SinceMS: b.OpenedMS, NeedsAction: isObstructed || openMS >= longPatienceMS,
+	f := concern.Concern{
+		Reason: ReasonBarrierWaiting, SinceMS: e.wall(b.OpenedMS), NeedsAction: isObstructed || openMS >= longPatienceMS,
 		Summary: fmt.Sprintf("The shards of group %s wait at barrier %s.", e.group.Name, b.Name),
 		Cause:   advice.Sentence("it waits for " + w.For), Detail: fmt.Sprintf("barrier %s waits for %s", b.Name, w.For),
-		Command: "weir group get " + e.group.Name,
+		Command: "weir group barrier --cancel --force " + arguments,
 	}
 	if b.AsksOnlyLateShards() {
 		f.Summary = fmt.Sprintf("Barrier %s of group %s waits for late shards, while the others work.", b.Name, e.group.Name)
 	}
-	force := "To give it up, run: weir group barrier --cancel --force " + arguments
+	const force = "The command below gives the barrier up, although its action may still commit."
 	switch {
 	case w.Actor != nil && w.Actor.Failure != "":
 		f.Reason, f.NeedsAction, f.Shard = ReasonBarrierActionFailed, true, w.Actor.Shard
@@ -226,11 +227,11 @@ func (e *Evaluator) waitingBarrier(c *census, b fsm.Barrier) (Finding, bool) {
 		f.NeedsAction = f.NeedsAction || e.meta.TimeMS-b.GrantedMS >= patienceMS
 		f.NextStep = "Start a worker that has the action, and that can take a shard. " + force
 	case len(w.Missing) == 0:
-		f.NextStep = "Start a worker that has the action, and that can take a shard."
+		f.NextStep, f.Command = "Start a worker that has the action, and that can take a shard.", "weir group get "+e.group.Name
 	default:
-		f.Shard = w.Missing[0].Shard
-		f.NextStep = fmt.Sprintf("Find out what keeps that shard. The barrier is canceled after %s, or by: weir group barrier --cancel %s",
-			seconds(b.DeadlineMS-b.OpenedMS), arguments)
+		f.Shard, f.Command = w.Missing[0].Shard, "weir group barrier --cancel "+arguments
+		f.NextStep = fmt.Sprintf("Find out what keeps that shard. The barrier is canceled after %s, or by the command below.",
+			seconds(b.DeadlineMS-b.OpenedMS))
 	}
 	return f, !isBrief
 }
@@ -240,8 +241,8 @@ func (e *Evaluator) timedOutBarrier(b fsm.Barrier) []problem {
 	if !b.Requested() {
 		next = "Check that every shard reaches it in its stream, or raise barrier_deadline_ms. The shards open it again without a request."
 	}
-	return []problem{{Finding{
-		Reason: ReasonBarrierTimedOut, SinceMS: b.EndedMS, Summary: fmt.Sprintf("Barrier %s of group %s was canceled.", b.Name, e.group.Name),
+	return []problem{{concern.Concern{
+		Reason: ReasonBarrierTimedOut, SinceMS: e.wall(b.EndedMS), Summary: fmt.Sprintf("Barrier %s of group %s was canceled.", b.Name, e.group.Name),
 		Cause: advice.Sentence(b.CancelCause()), Detail: fmt.Sprintf("barrier %s was canceled: %s", b.Name, b.CancelCause()),
 		NextStep: next + " This report ends with the next barrier of its kind.",
 		Command:  "weir group barriers " + e.group.Name,

@@ -7,6 +7,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/concern"
 	"github.com/weir-project/weir/internal/base/errorcodes"
 )
 
@@ -22,9 +23,9 @@ func (e *Evaluator) countCatching(c *census, t fsm.Table, row fsm.Dispatcher, p 
 	}
 }
 
-func (e *Evaluator) catching(c *census) Finding {
+func (e *Evaluator) catching(c *census) concern.Concern {
 	t := &c.catching
-	return Finding{
+	return concern.Concern{
 		Reason: session.ReasonErrorsCaught, SinceMS: t.sinceMS, Summary: e.summarize(t.count, c, "that may not be working"),
 		Cause:    advice.Sentence(fmt.Sprintf("In shard %s, %s", t.table.Name, c.caught)),
 		Detail:   joinPresent(fmt.Sprintf("shards with a warning: %d of %d; the first is %s", t.count, c.shards, t.table.Name), c.caught),

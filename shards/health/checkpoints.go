@@ -6,6 +6,7 @@ import (
 
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/concern"
 )
 
 // The shards work whether or not checkpoints complete, so nothing else shows that their results are no longer published.
@@ -42,8 +43,8 @@ func (e *Evaluator) checkpointProblems() []problem {
 	if overdueMS == 0 {
 		return nil
 	}
-	f := Finding{
-		Reason: ReasonCheckpointOverdue, SinceMS: e.meta.TimeMS - overdueMS,
+	f := concern.Concern{
+		Reason: ReasonCheckpointOverdue, SinceMS: e.wall(e.meta.TimeMS - overdueMS),
 		Summary: fmt.Sprintf("A checkpoint of group %s is overdue.", e.group.Name), Command: "weir group barriers " + e.group.Name,
 	}
 	var cause string

@@ -6,10 +6,11 @@ import (
 
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/concern"
 	"github.com/weir-project/weir/leader/policy/crashpolicy"
 )
 
-func (e *Evaluator) isolated(c *census) Finding {
+func (e *Evaluator) isolated(c *census) concern.Concern {
 	t := &c.isolated
 	why := e.isolationDetail(t.row)
 	step := e.crashAdvice(t.row)
@@ -22,7 +23,7 @@ func (e *Evaluator) isolated(c *census) Finding {
 	if t.count > 1 {
 		step += " `weir group shards " + e.group.Name + "` lists the others."
 	}
-	return Finding{
+	return concern.Concern{
 		Reason: ReasonShardIsolated, SinceMS: t.sinceMS, Summary: e.summarize(t.count, c, "isolated for killing their workers"),
 		Cause:    advice.Sentence("Shard " + t.table.Name + " " + why),
 		Detail:   fmt.Sprintf("isolated shards: %d of %d; the first is %s, which %s", t.count, c.shards, t.table.Name, why),
@@ -84,10 +85,10 @@ func (e *Evaluator) isolationDetail(row fsm.Dispatcher) string {
 }
 
 // crashingWorkers reports a crash loop of the group's workers, even if other workers run all shards.
-func (e *Evaluator) crashingWorkers(shards *census) (Finding, bool) {
+func (e *Evaluator) crashingWorkers(shards *census) (concern.Concern, bool) {
 	c := e.crashSeries()
 	if !e.inCrashLoop() || c.LastMS <= shards.setAsideMS {
-		return Finding{}, false
+		return concern.Concern{}, false
 	}
 	why := fmt.Sprintf("%d workers were lost within about %d s of their start, most recently %s", c.Count, c.LifeMS/1_000+1, c.Last)
 	why = joinPresent(why, fsm.DisplayText(c.Cause))
@@ -100,17 +101,17 @@ func (e *Evaluator) crashingWorkers(shards *census) (Finding, bool) {
 	case shards.struck.count > 0:
 		step += " " + e.parkingAdvice(shards)
 	}
-	return Finding{
-		Reason: ReasonWorkersCrashing, SinceMS: c.FirstMS, Summary: fmt.Sprintf("The workers of group %s keep crashing.", e.group.Name),
+	return concern.Concern{
+		Reason: ReasonWorkersCrashing, SinceMS: e.wall(c.FirstMS), Summary: fmt.Sprintf("The workers of group %s keep crashing.", e.group.Name),
 		Cause: advice.Sentence(why), Detail: why, Command: "weir group get " + e.group.Name,
 		NextStep: step,
 	}, true
 }
 
 // struck reports crashes that have isolated no shard. Their workers need not be young.
-func (e *Evaluator) struck(t *tally, step string) Finding {
+func (e *Evaluator) struck(t *tally, step string) concern.Concern {
 	why := "shard " + t.table.Name + " " + e.isolationDetail(t.row)
-	return Finding{
+	return concern.Concern{
 		Reason: ReasonWorkersCrashing, SinceMS: t.sinceMS, Summary: fmt.Sprintf("The workers of group %s keep crashing.", e.group.Name),
 		Cause: advice.Sentence(why), Detail: why, Shard: t.table.Name, Command: e.shardCommand("history", t), NextStep: step,
 	}
@@ -165,7 +166,7 @@ func (c *census) crashPatienceMS() uint64 {
 // likelyRelease is added when most shards are isolated. A release that crashes everywhere gets them isolated one by one.
 const likelyRelease = "With most shards affected, the cause is probably the deployed code, so consider a rollback."
 
-func (e *Evaluator) mostIsolated(t *tally) Finding {
+func (e *Evaluator) mostIsolated(t *tally) concern.Concern {
 	f := e.struck(t, likelyRelease)
 	f.Shard = ""
 	return f

@@ -8,6 +8,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/concern"
 )
 
 // scene acts on one shard of the group g.
@@ -87,15 +88,15 @@ func TestTheAdviceTurnsToTheReleaseIfCrashesGoOnAfterAnIsolation(t *testing.T) {
 	}
 	next := s.register()
 	s.register()
-	advice := fmt.Sprint(s.health(session.Progress{}).Findings)
+	advice := allFields(s.health(session.Progress{}).Concerns)
 	require.Contains(t, advice, "weir group resume g 0")
 	require.NotRegexp(t, "release|deploy", advice)
 	s.exit(next)
-	require.Regexp(t, "roll it back.*rule out a bad release", fmt.Sprint(s.health(session.Progress{}).Findings))
+	require.Regexp(t, "roll it back.*rule out a bad release", allFields(s.health(session.Progress{}).Concerns))
 	for range 60 {
 		s.pass(1)
 		s.exit(s.register())
-		findings := s.health(session.Progress{}).Findings
+		findings := s.health(session.Progress{}).Concerns
 		crashing, last := findings[0], findings[len(findings)-1]
 		require.Equal(t, ReasonWorkersCrashing, crashing.Reason)
 		require.True(t, crashing.NeedsAction || !last.NeedsAction, "the shard must not be the most severe concern")
@@ -104,7 +105,7 @@ func TestTheAdviceTurnsToTheReleaseIfCrashesGoOnAfterAnIsolation(t *testing.T) {
 
 func TestSlowCrashesAreReportedUntilAPersonParksTheShard(t *testing.T) {
 	s := newSceneOf(t, 3)
-	crashWith := func(others ...fsm.DispatcherID) []Finding {
+	crashWith := func(others ...fsm.DispatcherID) []concern.Concern {
 		n := s.start()
 		for _, id := range others {
 			s.apply(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: id, To: n.Name})
@@ -112,26 +113,26 @@ func TestSlowCrashesAreReportedUntilAPersonParksTheShard(t *testing.T) {
 		}
 		s.pass(200)
 		s.exit(n)
-		return s.health(session.Progress{}).Findings
+		return s.health(session.Progress{}).Concerns
 	}
 	crashWith(2, 3)
 	crashWith(2, 3)
-	require.Contains(t, fmt.Sprint(crashWith(2)), "The shards 0, 1 were each present in 3 crashes in a row")
+	require.Contains(t, allFields(crashWith(2)), "The shards 0, 1 were each present in 3 crashes in a row")
 	crashWith()
 	crashWith()
-	require.Contains(t, fmt.Sprint(crashWith()), "is 0, which was present in 6 crashes in a row. To see whether the crashes end without it, run `weir group park g 0`")
+	require.Contains(t, allFields(crashWith()), "is 0, which was present in 6 crashes in a row. To see whether the crashes end without it, run `weir group park g 0`")
 
 	n := s.start()
 	s.pass(150)
-	findings := s.health(session.Progress{}).Findings
+	findings := s.health(session.Progress{}).Concerns
 	crashing := findings[len(findings)-1]
 	require.Equal(t, ReasonWorkersCrashing, crashing.Reason, "the next crash is still to come")
 	require.True(t, crashing.NeedsAction)
-	require.NotContains(t, fmt.Sprint(findings), ReasonShardIsolated)
+	require.NotContains(t, allFields(findings), ReasonShardIsolated)
 
 	s.apply(&fsm.ChangeShards{Group: "g", Park: []string{"0"}})
 	s.report(n, fsm.PlacementReport{What: fsm.ReportStopped})
-	advice := fmt.Sprint(s.health(session.Progress{}).Findings)
+	advice := allFields(s.health(session.Progress{}).Concerns)
 	require.NotContains(t, advice, fsm.ShardParked.String())
 	require.NotContains(t, advice, ReasonWorkersCrashing)
 }
@@ -149,9 +150,9 @@ func TestParkingAShardBlamesNoOtherUntilTheNextCrash(t *testing.T) {
 	s.apply(&fsm.ChangeShards{Group: "g", Park: []string{"0"}})
 	n := other.start()
 	s.pass(8)
-	require.NotContains(t, fmt.Sprint(s.health(session.Progress{}).Findings), ReasonWorkersCrashing)
+	require.NotContains(t, allFields(s.health(session.Progress{}).Concerns), ReasonWorkersCrashing)
 	s.exit(n)
-	require.Contains(t, fmt.Sprint(s.health(session.Progress{}).Findings), "weir group park g 1")
+	require.Contains(t, allFields(s.health(session.Progress{}).Concerns), "weir group park g 1")
 }
 
 func TestKillsAmongCleanExitsAreNoCrashLoop(t *testing.T) {
@@ -164,12 +165,15 @@ func TestKillsAmongCleanExitsAreNoCrashLoop(t *testing.T) {
 		killed := s.register()
 		s.pass(20)
 		s.exit(killed)
-		require.Empty(t, s.health(session.Progress{}).Findings)
+		require.Empty(t, s.health(session.Progress{}).Concerns)
 		s.pass(300)
 	}
 	for range 3 {
 		s.pass(1)
 		s.exit(s.register())
 	}
-	require.Equal(t, ReasonWorkersCrashing, s.health(session.Progress{}).Findings[0].Reason)
+	require.Equal(t, ReasonWorkersCrashing, s.health(session.Progress{}).Concerns[0].Reason)
 }
+
+// allFields also has the reasons and the commands, which the String of a concern's message leaves out.
+func allFields(concerns []concern.Concern) string { return fmt.Sprintf("%#v", concerns) }

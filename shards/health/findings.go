@@ -8,6 +8,7 @@ import (
 
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/concern"
 	"github.com/weir-project/weir/internal/base/errorcodes"
 )
 
@@ -37,18 +38,18 @@ const (
 
 // problem is a finding before its escalation.
 type problem struct {
-	Finding
+	concern.Concern
 
 	patienceMS uint64
 }
 
 // findings describes a group's problems. A group's name never needs quoting in a command.
-func (e *Evaluator) findings(c *census) (all []Finding) {
+func (e *Evaluator) findings(c *census) (all []concern.Concern) {
 	if e.group.Status == fsm.ChangefeedIsPaused {
 		return e.pausedFindings(c)
 	}
 	for _, p := range e.problems(c) {
-		all = append(all, e.escalate(p.Finding, p.patienceMS))
+		all = append(all, e.escalate(p.Concern, p.patienceMS))
 	}
 	return all
 }
@@ -97,7 +98,7 @@ func (e *Evaluator) crashProblem(c *census) (first, later []problem) {
 func (e *Evaluator) shardProblems(c *census) (found []problem) {
 	for _, condition := range []struct {
 		shards     *tally
-		describe   func(*census) Finding
+		describe   func(*census) concern.Concern
 		patienceMS uint64
 	}{
 		{&c.excess, e.excess, patienceMS},
@@ -114,7 +115,7 @@ func (e *Evaluator) shardProblems(c *census) (found []problem) {
 		p := problem{condition.describe(c), condition.patienceMS}
 		p.Shard = condition.shards.table.Name
 		if condition.shards != &c.excess && c.troubled > 0 && e.tolerates(c) {
-			p = e.tolerate(c, p.Finding)
+			p = e.tolerate(c, p.Concern)
 		}
 		found = append(found, p)
 	}
@@ -144,28 +145,29 @@ func (e *Evaluator) minorProblems() (found []problem) {
 }
 
 // escalate makes a finding need action once it has lasted for afterMS. The history may know of an earlier beginning than the state does.
-func (e *Evaluator) escalate(f Finding, afterMS uint64) Finding {
-	if open, recorded := e.openFor(f.Reason); recorded {
-		f.SinceMS = min(f.SinceMS, e.before(open))
+func (e *Evaluator) escalate(f concern.Concern, afterMS uint64) concern.Concern {
+	beganMS := f.SinceMS
+	if recordedMS, open := e.Recorded(f.Reason); open {
+		beganMS = min(beganMS, recordedMS)
 	}
-	isOverdue := afterMS != neverByAge && e.meta.TimeMS-f.SinceMS >= afterMS
+	isOverdue := afterMS != neverByAge && e.WallMS-beganMS >= int64(afterMS)
 	f.NeedsAction = f.NeedsAction || isOverdue
 	return f
 }
 
 // pausedFindings keeps the shards that an error has parked in sight, because the end of the pause will not start them.
-func (e *Evaluator) pausedFindings(c *census) []Finding {
+func (e *Evaluator) pausedFindings(c *census) []concern.Concern {
 	if c.parked.count == 0 {
-		return []Finding{e.paused()}
+		return []concern.Concern{e.paused()}
 	}
 	parked := e.parked(c)
 	parked.NeedsAction, parked.Shard = false, c.parked.table.Name
-	return []Finding{e.paused(), parked}
+	return []concern.Concern{e.paused(), parked}
 }
 
-func (e *Evaluator) paused() Finding {
+func (e *Evaluator) paused() concern.Concern {
 	by := cmp.Or(e.group.StatusBy, "an unnamed requester")
-	return Finding{
+	return concern.Concern{
 		Reason: fsm.GroupPaused.String(), Detail: "it was paused by " + by, Summary: fmt.Sprintf("Group %s was paused by %s.", e.group.Name, by),
 		NextStep: "Resume the group when its shards should run again.", Command: "weir group resume " + e.group.Name,
 	}
@@ -179,12 +181,12 @@ func restartPatienceMS(t *tally) uint64 {
 	return longPatienceMS
 }
 
-func (e *Evaluator) noWorker(c *census, waiting int) Finding {
+func (e *Evaluator) noWorker(c *census, waiting int) concern.Concern {
 	cause := "All of its workers are draining."
 	if len(e.workers) == 0 {
 		cause = "It has no live worker. Its workers have not been started, are down or fenced, or cannot reach the servers."
 	}
-	return Finding{
+	return concern.Concern{
 		Reason: ReasonNoWorker, SinceMS: cmp.Or(c.unowned.sinceMS, c.failing.sinceMS, c.isolated.sinceMS),
 		Summary: e.summarize(waiting, c, "waiting for a worker"), Cause: cause,
 		Detail:   fmt.Sprintf("no worker can take shards; waiting shards: %d of %d", waiting, c.shards),
@@ -192,9 +194,9 @@ func (e *Evaluator) noWorker(c *census, waiting int) Finding {
 	}
 }
 
-func (e *Evaluator) excess(c *census) Finding {
+func (e *Evaluator) excess(c *census) concern.Concern {
 	limit := e.View.Capacity(&e.workers[0].Node)
-	return Finding{
+	return concern.Concern{
 		Reason: ReasonShardCapacity, SinceMS: c.excess.sinceMS, Summary: e.summarize(c.excess.count, c, "for which no worker has room"),
 		Cause:    fmt.Sprintf("Every worker that can take shards has the most that it may have, which is %d.", limit),
 		Detail:   fmt.Sprintf("shards beyond the limit of %d per worker: %d of %d", limit, c.excess.count, c.shards),
@@ -203,7 +205,7 @@ func (e *Evaluator) excess(c *census) Finding {
 	}
 }
 
-func (e *Evaluator) parked(c *census) Finding {
+func (e *Evaluator) parked(c *census) concern.Concern {
 	t := &c.parked
 	next, command := "Correct that error in the worker, then resume the shard.", e.shardCommand("resume", t)
 	switch t.table.Parked.Reason {
@@ -217,16 +219,16 @@ func (e *Evaluator) parked(c *census) Finding {
 	if t.count > 1 {
 		command = "weir group resume " + e.group.Name + " --failed"
 	}
-	return Finding{
+	return concern.Concern{
 		Reason: fsm.ShardParked.String(), NeedsAction: true, SinceMS: t.sinceMS, Detail: e.describeFailure("parked", t, c.shards),
 		Summary: e.summarize(t.count, c, "parked by a fatal error"), Cause: e.failureCause(t),
 		NextStep: next, Command: command,
 	}
 }
 
-func (e *Evaluator) failing(c *census) Finding {
+func (e *Evaluator) failing(c *census) concern.Concern {
 	t := &c.failing
-	return Finding{
+	return concern.Concern{
 		Reason: ReasonShardFailing, NeedsAction: e.View.QuickFailures(t.row) >= patienceFailures, SinceMS: t.sinceMS,
 		Detail: e.describeFailure("failing", t, c.shards), Summary: e.summarize(t.count, c, "failing"), Cause: e.failureCause(t),
 		NextStep: "Correct that error; the log of the worker has more. The shards are retried meanwhile.",
@@ -234,9 +236,9 @@ func (e *Evaluator) failing(c *census) Finding {
 	}
 }
 
-func (e *Evaluator) restarting(c *census) Finding {
+func (e *Evaluator) restarting(c *census) concern.Concern {
 	t := &c.restarting
-	return Finding{
+	return concern.Concern{
 		Reason: ReasonShardRestarting, SinceMS: t.sinceMS, Detail: e.describeFailure("restarting", t, c.shards),
 		Summary: e.summarize(t.count, c, "running again after errors"), Cause: e.failureCause(t),
 		NextStep: "Check that the shards get work done between their errors. Retry transient errors inside the handler.",
@@ -269,9 +271,9 @@ func joinPresent(parts ...string) string {
 	return strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), ": ")
 }
 
-func (e *Evaluator) unowned(c *census) Finding {
+func (e *Evaluator) unowned(c *census) concern.Concern {
 	t := &c.unowned
-	f := Finding{
+	f := concern.Concern{
 		Reason: ReasonShardUnowned, SinceMS: t.sinceMS,
 		NextStep: "If this lasts, find out what that shard waits for.", Command: e.shardCommand("explain", t), Shard: t.table.Name,
 	}
@@ -295,11 +297,11 @@ func (e *Evaluator) unowned(c *census) Finding {
 	return f
 }
 
-func (e *Evaluator) stalled(c *census) Finding {
+func (e *Evaluator) stalled(c *census) concern.Concern {
 	t := &c.stalled
 	node, _ := e.View.NodeOf(t.row.Incarnation)
 	reason, detail := fsm.DisplayText(c.stall.StallReason), fsm.DisplayText(c.stall.StallDetail)
-	return Finding{
+	return concern.Concern{
 		Reason: ReasonShardStalled, SinceMS: t.sinceMS, Summary: e.summarize(t.count, c, "stalled"),
 		Cause:    advice.Sentence(fmt.Sprintf("Shard %s is stalled on %s: %s", t.table.Name, node.Name, cmp.Or(detail, reason))),
 		Detail:   joinPresent(fmt.Sprintf("stalled shards: %d of %d; the first is %s", t.count, c.shards, t.table.Name), reason, detail),
@@ -322,11 +324,11 @@ func stallAdvice(reason string) string {
 const suspicionMS = 45_000
 
 // suspectWorkers reports the live workers that the scheduler avoids. If it suspects them all, nothing sets one apart.
-func (e *Evaluator) suspectWorkers() (Finding, bool) {
+func (e *Evaluator) suspectWorkers() (concern.Concern, bool) {
 	if e.Suspects == nil {
-		return Finding{}, false
+		return concern.Concern{}, false
 	}
-	f := Finding{
+	f := concern.Concern{
 		Reason: ReasonWorkerSuspect, Command: "weir group get " + e.group.Name,
 		NextStep: "Read that worker's log, and compare its configuration with that of a working one.",
 	}
@@ -337,7 +339,7 @@ func (e *Evaluator) suspectWorkers() (Finding, bool) {
 		}
 		count++
 		if count == 1 {
-			first, f.SinceMS = joinPresent(string(s.Node), s.Reason, fsm.DisplayText(s.Detail)), s.LastMS
+			first, f.SinceMS = joinPresent(string(s.Node), s.Reason, fsm.DisplayText(s.Detail)), e.wall(s.LastMS)
 			f.Cause = "Shards fail on worker " + string(s.Node) + ": " + endSentence(cmp.Or(fsm.DisplayText(s.Detail), s.Reason))
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/concern"
 	"github.com/weir-project/weir/internal/base/errorcodes"
 )
 
@@ -21,7 +22,7 @@ const flushRecords = 1_024
 
 // unsavedState reports state that is in danger, or lost. It comes first, and whatever else is said of the group: the workers of a paused,
 // parked or removed shard look safe to kill.
-func (e *Evaluator) unsavedState() (all []Finding) {
+func (e *Evaluator) unsavedState() (all []concern.Concern) {
 	if f, found := e.savingShards(); found {
 		all = append(all, e.escalate(f, patienceMS))
 	}
@@ -32,7 +33,7 @@ func (e *Evaluator) unsavedState() (all []Finding) {
 }
 
 // savingShards reads only the placements of a service's workers, which include the shards that are being dropped.
-func (e *Evaluator) savingShards() (Finding, bool) {
+func (e *Evaluator) savingShards() (concern.Concern, bool) {
 	var saving tally
 	var detail string
 	for _, w := range e.workers {
@@ -51,7 +52,7 @@ func (e *Evaluator) savingShards() (Finding, bool) {
 			}
 		}
 	}
-	return Finding{
+	return concern.Concern{
 		Reason: ReasonShardSaving, SinceMS: saving.sinceMS, Shard: saving.table.Name,
 		Summary: fmt.Sprintf("Group %s has state that is not saved yet, in %d of its shards that have to stop.", e.group.Name, saving.count),
 		Detail:  fmt.Sprintf("shards that wait to save: %d; %s", saving.count, detail), Cause: advice.Sentence(detail),
@@ -62,7 +63,7 @@ func (e *Evaluator) savingShards() (Finding, bool) {
 // losses describes the shards whose ownership has ended before their state was saved.
 type losses struct {
 	count   uint64
-	sinceMS uint64
+	sinceMS int64
 	latest  string
 }
 
@@ -75,7 +76,7 @@ func (e *Evaluator) recordedLosses() (l losses) {
 			break
 		}
 		if r.Reason == ReasonFlushFailed {
-			l.count, l.sinceMS = l.count+1, r.EndedMS
+			l.count, l.sinceMS = l.count+1, e.wall(r.EndedMS)
 			l.latest = cmp.Or(l.latest, fmt.Sprintf("worker %s: %s", r.Node, fsm.DisplayText(r.Detail)))
 		}
 	}
@@ -101,15 +102,15 @@ func (e *Evaluator) announcedLosses() (l losses) {
 
 // failedFlush reports lost state. The shards' successors work, so nothing else would show it. Several shards usually fail together, and
 // the numbers in the latest one's message must not pass for the whole loss. The two sources overlap, so the larger one counts.
-func (e *Evaluator) failedFlush() (Finding, bool) {
+func (e *Evaluator) failedFlush() (concern.Concern, bool) {
 	l := e.recordedLosses()
 	if announced := e.announcedLosses(); announced.count > l.count {
 		l = announced
 	}
 	if l.count == 0 {
-		return Finding{}, false
+		return concern.Concern{}, false
 	}
-	f := Finding{
+	f := concern.Concern{
 		Reason: ReasonFlushFailed, NeedsAction: true, SinceMS: l.sinceMS,
 		Summary: fmt.Sprintf("Group %s has lost state that a shard held only in memory.", e.group.Name),
 		Detail:  "state was lost on " + l.latest, Cause: "On " + l.latest + ".", Command: "weir group get " + e.group.Name,

@@ -3,11 +3,13 @@
 package health
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/concern"
 	"github.com/weir-project/weir/internal/base/liveness"
 	"github.com/weir-project/weir/leader/policy/crashpolicy"
 )
@@ -62,8 +64,8 @@ type Health struct {
 	Worst               []Trouble
 	// Idle counts the workers that have no shard, by the reason for that.
 	Idle map[string]int
-	// Findings has at most one element for each reason code, however many shards are affected.
-	Findings []Finding
+	// Concerns has at most one element for each reason code, however many shards are affected.
+	Concerns []concern.Concern
 	// Lag is the highest that a worker reports, or nil.
 	Lag *Lag
 	// HighestLags has those of single shards, unless they are zero. Unlike Lag, it does not wait for shards that have none.
@@ -77,23 +79,11 @@ type Health struct {
 	Barriers *Barriers
 }
 
-// Finding is a problem and its next step.
-type Finding struct {
-	// Detail states in one line what Summary and Cause state separately.
-	Summary, Cause                    string
-	Reason, Detail, NextStep, Command string
-	NeedsAction                       bool
-	// Shard is the one that Cause names, if any.
-	Shard string
-	// SinceMS is in state-machine time; 0 if unknown.
-	SinceMS uint64
-}
-
 // Input is what the health of a group is computed from. Only View is required; without the rest, the result is what the replicated
 // state alone says.
 type Input struct {
 	View *fsm.View
-	// WallMS is the time of day, for messages.
+	// WallMS is the present in Unix milliseconds. By default it is the time of the view.
 	WallMS int64
 	// Contact and Progress are known only to the leader.
 	Contact  func(*fsm.Node) liveness.Contact
@@ -108,8 +98,8 @@ type Input struct {
 	Suspects func() []Suspect
 	// Rejections describes the workers that the servers turn away.
 	Rejections []Rejection
-	// OpenFor returns for how long a concern of the group has been open, if the history has its beginning and not its end.
-	OpenFor func(reason string) (time.Duration, bool)
+	// Recorded returns the date of one of the group's concerns, if the history has its beginning and not its end.
+	Recorded func(reason string) (unixMS int64, open bool)
 	// Abandoned reports that no caller waits for the result any longer. Evaluate then stops early, and its result must be discarded.
 	Abandoned func() bool
 }
@@ -141,6 +131,10 @@ type Evaluator struct {
 // New reads the group's workers.
 func New(in Input, group fsm.Changefeed) *Evaluator {
 	e := &Evaluator{Input: in, meta: in.View.Meta(), group: group, workerOf: map[fsm.Incarnation]*worker{}}
+	e.WallMS = cmp.Or(e.WallMS, e.View.WallMS(e.meta.TimeMS, int64(e.meta.TimeMS)))
+	if e.Recorded == nil {
+		e.Recorded = func(string) (int64, bool) { return 0, false }
+	}
 	e.crashes = crashpolicy.Assess(in.View, &group)
 	e.readWorkers()
 	e.measuresLags = slices.ContainsFunc(e.workers, func(w *worker) bool { return w.Watchers.LagLimitMS > 0 })
@@ -161,15 +155,15 @@ func (e *Evaluator) Evaluate() Health {
 	h.WatchedBy, h.Unwatched = e.watchers()
 	lag, awaitsLag := e.groupLag(&c, h.WatchedBy)
 	h.Lag = lag
-	h.Findings = e.withRejections(slices.Concat(e.unsavedState(), e.findings(&c), e.Stragglers(), e.ineligibleWorkers()))
+	h.Concerns = e.withRejections(slices.Concat(e.unsavedState(), e.findings(&c), e.Stragglers(), e.ineligibleWorkers()))
 	switch {
 	case e.group.Status == fsm.ChangefeedIsRemoving:
 		h.State = Removing
 	case e.group.Status != fsm.ChangefeedRunning:
 		h.State = Paused
-	case len(h.Findings) == 0 && (c.awaited > 0 || awaitsLag || h.Shards > h.ParkedOnRequest && h.Workers == 0):
+	case len(h.Concerns) == 0 && (c.awaited > 0 || awaitsLag || h.Shards > h.ParkedOnRequest && h.Workers == 0):
 		h.State = Unknown
-	case len(h.Findings) == 0:
+	case len(h.Concerns) == 0:
 		h.State = OK
 	case c.working+c.perhapsWorking == 0 && c.parked.count+h.Failing+h.Unowned+h.Stalled > 0:
 		h.State = Stalled
@@ -179,14 +173,8 @@ func (e *Evaluator) Evaluate() Health {
 	return h
 }
 
-func (e *Evaluator) openFor(reason string) (time.Duration, bool) {
-	if e.OpenFor == nil {
-		return 0, false
-	}
-	return e.OpenFor(reason)
-}
+// wall converts state-machine time to Unix milliseconds.
+func (e *Evaluator) wall(logMS uint64) int64 { return e.View.WallMS(logMS, e.WallMS) }
 
-// before returns the state-machine time that lies the given duration back.
-func (e *Evaluator) before(d time.Duration) uint64 {
-	return e.meta.TimeMS - min(uint64(max(d.Milliseconds(), 0)), e.meta.TimeMS)
-}
+// before returns the Unix milliseconds that lie the given duration back.
+func (e *Evaluator) before(d time.Duration) int64 { return e.WallMS - max(d.Milliseconds(), 0) }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/concern"
 )
 
 // Reason codes for live workers that can get no shard.
@@ -70,13 +71,13 @@ func (e *Evaluator) nameIdle(why string) string {
 	}
 }
 
-func (e *Evaluator) ineligibleWorkers() []Finding {
+func (e *Evaluator) ineligibleWorkers() []concern.Concern {
 	names := e.nameIdle(idleLabels)
 	if names == "" {
 		return nil
 	}
 	cause := fmt.Sprintf("The labels %s are required, but missing from %s.", e.group.Placement.Require, names)
-	return []Finding{{
+	return []concern.Concern{{
 		Reason: ReasonWorkersIneligible, Summary: fmt.Sprintf("Group %s has workers that can get no shard.", e.group.Name), Cause: cause, Detail: cause,
 		NextStep: "Label those workers, or change the group's --require. Drain them if they are meant to be idle.", Command: "weir group get " + e.group.Name,
 	}}
@@ -84,15 +85,15 @@ func (e *Evaluator) ineligibleWorkers() []Finding {
 
 // EvaluateMissing is Evaluate for a group that does not exist, and of which the evaluator has only the name.
 func (e *Evaluator) EvaluateMissing() Health {
-	h := Health{Idle: e.idleWorkers(), Findings: e.withRejections(e.Stragglers())}
-	for i := range h.Findings {
-		if f := &h.Findings[i]; f.Reason == ReasonWorkersRejected { // the workers cannot even create their group, so none of its work is done
+	h := Health{Idle: e.idleWorkers(), Concerns: e.withRejections(e.Stragglers())}
+	for i := range h.Concerns {
+		if f := &h.Concerns[i]; f.Reason == ReasonWorkersRejected { // the workers cannot even create their group, so none of its work is done
 			f.NeedsAction = true
 		}
 	}
 	if names := e.nameIdle(idleNoGroup); names != "" {
 		cause := fmt.Sprintf("It has been removed, or was never created, so there is no work for %s.", names)
-		h.Findings = append(h.Findings, Finding{
+		h.Concerns = append(h.Concerns, concern.Concern{
 			Reason: ReasonWorkersWithoutGroup, NeedsAction: true, Cause: cause, Detail: cause,
 			Summary:  fmt.Sprintf("Group %s does not exist, but has live workers.", e.group.Name),
 			NextStep: "Create the group with weir group create, or stop its workers. Its events show who has removed it, and its number of shards.",

@@ -6,6 +6,7 @@ import (
 
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/concern"
 )
 
 // A group may tolerate a failing shard, and a shard that a user has parked is no problem by itself. But barriers and the watermark need
@@ -30,12 +31,12 @@ func (e *Evaluator) obstacleProblems(c *census) (found []problem) {
 
 // heldWatermark also covers shards that start in turn, none of which lacks its number for long. While no shard works, another finding
 // has the real problem.
-func (e *Evaluator) heldWatermark(c *census) (Finding, bool) {
-	f := Finding{Reason: ReasonWatermarkHeld, Summary: fmt.Sprintf("The watermark of group %s cannot rise.", e.group.Name)}
+func (e *Evaluator) heldWatermark(c *census) (concern.Concern, bool) {
+	f := concern.Concern{Reason: ReasonWatermarkHeld, Summary: fmt.Sprintf("The watermark of group %s cannot rise.", e.group.Name)}
 	var cause string
 	switch parked := &c.anyParked; {
 	case e.group.Watermark.TS == 0:
-		return Finding{}, false
+		return concern.Concern{}, false
 	case parked.count > 0:
 		cause = fmt.Sprintf("shard %s is parked, and the watermark never passes a shard", parked.table.Name)
 		f.Shard, f.SinceMS = parked.table.Name, parked.sinceMS
@@ -44,7 +45,7 @@ func (e *Evaluator) heldWatermark(c *census) (Finding, bool) {
 		cause, f.SinceMS = "there is always a shard that does not run, or has reported no number since it started", e.before(e.LacksNumberFor)
 		f.NextStep, f.Command = "Look up that shard. Let each handler report a number as soon as it starts.", "weir group watermark "+e.group.Name
 	default:
-		return Finding{}, false
+		return concern.Concern{}, false
 	}
 	f.Cause, f.Detail = advice.Sentence(cause), "the watermark cannot rise: "+cause
 	return f, true
@@ -58,16 +59,16 @@ func (e *Evaluator) unparkAdvice() string {
 }
 
 // blockedBarriers says why a request for a barrier would be rejected. While no shard works, another finding has the real problem.
-func (e *Evaluator) blockedBarriers(c *census) (Finding, bool) {
+func (e *Evaluator) blockedBarriers(c *census) (concern.Concern, bool) {
 	if usesBarriers := e.group.Chain.TS > 0 || e.group.HasAction; !usesBarriers || c.working == 0 {
-		return Finding{}, false
+		return concern.Concern{}, false
 	}
 	v := e.View.RequestObstacle(&e.group)
 	if v.OK() && c.obstructing.count > 0 && e.meta.Level >= fsm.Level9 {
 		v.Reason, v.Facts.Table = fsm.ShardFailing, c.obstructing.table.Name
 	}
-	f := Finding{
-		Reason: ReasonBarrierBlocked, Shard: v.Facts.Table, SinceMS: e.meta.TimeMS,
+	f := concern.Concern{
+		Reason: ReasonBarrierBlocked, Shard: v.Facts.Table, SinceMS: e.WallMS,
 		Summary: fmt.Sprintf("Group %s cannot have barriers.", e.group.Name), Command: "weir group get " + e.group.Name,
 	}
 	var cause string
@@ -82,7 +83,7 @@ func (e *Evaluator) blockedBarriers(c *census) (Finding, bool) {
 		cause, f.NextStep = "shard "+f.Shard+" has no owner, and a barrier needs every shard", "Start a worker that can take that shard."
 		f.Command = "weir group explain " + shard
 	case v.Reason != fsm.BarrierUnsupported:
-		return Finding{}, false
+		return concern.Concern{}, false
 	case v.Facts.Node != "":
 		cause, f.NextStep = fmt.Sprintf("worker %s does not support barriers", v.Facts.Node), "Restart that worker with a current library, or stop it."
 	case c.shards > fsm.MaxBarrierShards:

@@ -8,6 +8,7 @@ import (
 
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/concern"
 )
 
 // ReasonWorkersRejected reports workers that cannot join their group.
@@ -40,19 +41,19 @@ func (r *Rejection) Describe() string {
 
 // withRejections adds a finding for rejected workers, and corrects the findings that would ask for more workers. While shards wait,
 // older rejections count too: a worker that has exited may be restarted only after minutes.
-func (e *Evaluator) withRejections(all []Finding) []Finding {
-	lacksWorkers := func(f Finding) bool {
+func (e *Evaluator) withRejections(all []concern.Concern) []concern.Concern {
+	lacksWorkers := func(f concern.Concern) bool {
 		return f.Reason == ReasonNoWorker || f.Reason == ReasonShardCapacity || f.Reason == ReasonShardUnowned && e.countWorkers((*worker).heard) == 0
 	}
-	f := Finding{
+	f := concern.Concern{
 		Reason: ReasonWorkersRejected, Summary: fmt.Sprintf("Group %s has workers that the servers reject.", e.group.Name),
-		NeedsAction: slices.ContainsFunc(all, lacksWorkers), SinceMS: e.meta.TimeMS,
+		NeedsAction: slices.ContainsFunc(all, lacksWorkers), SinceMS: e.WallMS,
 	}
 	var causes, steps []string
 	for _, r := range e.Rejections {
 		if r.Recent() || f.NeedsAction {
 			causes, steps = append(causes, r.Describe()), append(steps, r.NextStep)
-			f.SinceMS = max(1, min(f.SinceMS, e.before(r.FirstAge)))
+			f.SinceMS = min(f.SinceMS, e.before(r.FirstAge))
 		}
 	}
 	if len(causes) == 0 {

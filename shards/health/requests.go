@@ -5,6 +5,7 @@ import (
 
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/concern"
 	"github.com/weir-project/weir/leader/policy/outlier"
 )
 
@@ -15,7 +16,7 @@ const (
 )
 
 // unserved reports the workers whose callers are not served.
-func (e *Evaluator) unserved() (all []Finding) {
+func (e *Evaluator) unserved() (all []concern.Concern) {
 	for _, kind := range []struct {
 		problem                     outlier.Problem
 		reason, condition, nextStep string
@@ -49,7 +50,7 @@ func (e *Evaluator) unserved() (all []Finding) {
 		case oldest.OnTrial:
 			why += "; it gets only one shard until it has served requests again"
 		}
-		all = append(all, Finding{
+		all = append(all, concern.Concern{
 			Reason: kind.reason, SinceMS: e.before(oldest.For), NextStep: kind.nextStep, Command: "weir group get " + e.group.Name,
 			Summary: fmt.Sprintf("Group %s has %d of %d workers %s.", e.group.Name, count, len(e.workers), kind.condition),
 			Detail:  fmt.Sprintf("workers %s: %d of %d; %s", kind.condition, count, len(e.workers), why), Cause: advice.Sentence(why),

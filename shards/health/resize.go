@@ -4,16 +4,17 @@ import (
 	"fmt"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/concern"
 )
 
 // waitingResize reports a resize that has stopped advancing. The old shards work meanwhile, so no other finding need exist.
-func (e *Evaluator) waitingResize() (Finding, bool) {
+func (e *Evaluator) waitingResize() (concern.Concern, bool) {
 	r := e.group.Resizing
 	if r.Left == 0 || e.group.Status != fsm.ChangefeedRunning || e.meta.TimeMS-r.ChangedMS < patienceMS {
-		return Finding{}, false
+		return concern.Concern{}, false
 	}
-	f := Finding{
-		Reason: ReasonResizeWaiting, SinceMS: r.ChangedMS, Command: "weir group shards " + e.group.Name,
+	f := concern.Concern{
+		Reason: ReasonResizeWaiting, SinceMS: e.wall(r.ChangedMS), Command: "weir group shards " + e.group.Name,
 		Summary: fmt.Sprintf("The resize of group %s to %d shards is not advancing.", e.group.Name, r.Count),
 		Detail:  fmt.Sprintf("the resize to %d shards is not advancing; shards left to replace: %d", r.Count, r.Left),
 		Cause:   "The workers have no room for the new shards, or those do not finish warming up.",

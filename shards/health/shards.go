@@ -66,11 +66,11 @@ type tally struct {
 	count   int
 	table   fsm.Table
 	row     fsm.Dispatcher
-	sinceMS uint64
+	sinceMS int64
 	strikes int // see addByCrashes
 }
 
-func (t *tally) add(table fsm.Table, row fsm.Dispatcher, sinceMS uint64) {
+func (t *tally) add(table fsm.Table, row fsm.Dispatcher, sinceMS int64) {
 	if t.count == 0 || sinceMS < t.sinceMS {
 		t.table, t.row, t.sinceMS = table, row, sinceMS
 	}
@@ -79,9 +79,9 @@ func (t *tally) add(table fsm.Table, row fsm.Dispatcher, sinceMS uint64) {
 
 // addByCrashes keeps the shard that was lost with the most workers instead. Unrelated crashes can isolate a healthy shard beside the one
 // that kills its workers, and a finding names only one.
-func (t *tally) addByCrashes(table fsm.Table, row fsm.Dispatcher, strikes int) {
+func (t *tally) addByCrashes(table fsm.Table, row fsm.Dispatcher, strikes int, sinceMS int64) {
 	before := *t
-	t.add(table, row, row.PhaseMS)
+	t.add(table, row, sinceMS)
 	switch {
 	case strikes > before.strikes:
 		t.table, t.row, t.strikes = table, row, strikes
@@ -137,13 +137,13 @@ func (e *Evaluator) count() (c census) {
 			c.parkedOnRequest++
 			continue
 		case t.IsParked():
-			c.addTroubled(&c.parked, fsm.ShardParked.String(), t, row, row.PhaseMS)
+			c.addTroubled(&c.parked, fsm.ShardParked.String(), t, row, e.wall(row.PhaseMS))
 		case e.group.Status != fsm.ChangefeedRunning:
 		case e.awaited(row.Incarnation):
 			c.addAwaited(row)
 		case crashes.Isolated():
-			c.isolated.addByCrashes(t, row, crashes.Strikes)
-			c.noteTrouble(ReasonShardIsolated, t, row, crashes.IsolatedAtMS())
+			c.isolated.addByCrashes(t, row, crashes.Strikes, e.wall(row.PhaseMS))
+			c.noteTrouble(ReasonShardIsolated, t, row, e.wall(crashes.IsolatedAtMS()))
 			if !working {
 				c.quarantined++
 			}
@@ -169,9 +169,9 @@ func (e *Evaluator) count() (c census) {
 
 func (e *Evaluator) countObstacle(c *census, t fsm.Table, row fsm.Dispatcher, working bool) {
 	if t.IsParked() {
-		c.anyParked.add(t, row, row.PhaseMS)
+		c.anyParked.add(t, row, e.wall(row.PhaseMS))
 	} else if !working && e.obstructsBarriers(row) {
-		c.obstructing.add(t, row, row.FailedMS)
+		c.obstructing.add(t, row, e.wall(row.FailedMS))
 	}
 }
 
@@ -188,7 +188,7 @@ func (e *Evaluator) countStrikes(c *census, t fsm.Table, row fsm.Dispatcher, cra
 	case t.IsParked():
 		c.setAsideMS = max(c.setAsideMS, row.PhaseMS)
 	case e.isStruck(*crashes):
-		c.struck.addByCrashes(t, row, crashes.Strikes)
+		c.struck.addByCrashes(t, row, crashes.Strikes, e.wall(row.PhaseMS))
 		c.mostStruck.add(t.Name, crashes.Strikes)
 		c.lastStrikeMS = max(c.lastStrikeMS, crashes.LastMS)
 	}
@@ -211,7 +211,7 @@ func (e *Evaluator) countRestarted(c *census, t fsm.Table, row fsm.Dispatcher, r
 		e.addFailing(c, &c.restarting, ReasonShardRestarting, t, row)
 	case row.Failures > 1 || e.meta.TimeMS-row.FailedMS >= timeoutMS:
 	case row.Failures == 1 || e.mayFailAgain(row):
-		c.failedOnce.add(t, row, row.FailedMS)
+		c.failedOnce.add(t, row, e.wall(row.FailedMS))
 	}
 }
 
@@ -242,7 +242,7 @@ func (e *Evaluator) countIdle(c *census, t fsm.Table, row fsm.Dispatcher, full b
 	case w != nil && w.Silent:
 		c.unowned.add(t, row, e.before(w.Silence))
 	case w == nil && row.Phase != fsm.Absent: // its worker is fenced
-		c.unowned.add(t, row, e.meta.TimeMS)
+		c.unowned.add(t, row, e.WallMS)
 	case progress.StallReason == ReasonShardSaving, progress.StallReason == ReasonBarrierActionFailed:
 		c.saving++
 	case progress.Stalled():
@@ -253,9 +253,9 @@ func (e *Evaluator) countIdle(c *census, t fsm.Table, row fsm.Dispatcher, full b
 	case row.Phase != fsm.Stopping && isFailing(e.View, row):
 		e.addFailing(c, &c.failing, ReasonShardFailing, t, row)
 	case row.Phase == fsm.Absent && full:
-		c.excess.add(t, row, row.PhaseMS)
+		c.excess.add(t, row, e.wall(row.PhaseMS))
 	default:
-		c.unowned.add(t, row, row.PhaseMS)
+		c.unowned.add(t, row, e.wall(row.PhaseMS))
 	}
 }
 

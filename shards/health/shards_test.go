@@ -12,10 +12,10 @@ import (
 
 func TestTheIsolatedShardWithTheMostCrashesIsNamed(t *testing.T) {
 	healthy := func(isolated *tally) {
-		isolated.addByCrashes(fsm.Table{Name: "healthy"}, fsm.Dispatcher{ID: 1, PhaseMS: 80_000}, 5)
+		isolated.addByCrashes(fsm.Table{Name: "healthy"}, fsm.Dispatcher{ID: 1}, 5, 80_000)
 	}
 	poison := func(isolated *tally) {
-		isolated.addByCrashes(fsm.Table{Name: "poison"}, fsm.Dispatcher{ID: 2, PhaseMS: 108_000}, 9)
+		isolated.addByCrashes(fsm.Table{Name: "poison"}, fsm.Dispatcher{ID: 2}, 9, 108_000)
 	}
 	for _, order := range [][]func(*tally){{healthy, poison}, {poison, healthy}} {
 		var isolated tally
@@ -49,9 +49,9 @@ func TestAShardThatCatchesErrorsWorksButIsNotOK(t *testing.T) {
 		h := s.health(session.Progress{StallReason: session.ReasonErrorsCaught, StallDetail: "the cache is down", StateAgeMS: ageMS})
 		require.Equal(t, Degraded, h.State)
 		require.Equal(t, 1, h.Running)
-		require.Len(t, h.Findings, 1)
-		require.Equal(t, "SHARD_ERRORS_CAUGHT", h.Findings[0].Reason)
-		require.Contains(t, h.Findings[0].Cause, "the cache is down")
-		require.Equal(t, needsAction, h.Findings[0].NeedsAction)
+		require.Len(t, h.Concerns, 1)
+		require.Equal(t, "SHARD_ERRORS_CAUGHT", h.Concerns[0].Reason)
+		require.Contains(t, h.Concerns[0].Cause, "the cache is down")
+		require.Equal(t, needsAction, h.Concerns[0].NeedsAction)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/concern"
 )
 
 // In a group with one shard for each tenant, some shard nearly always has a problem that only its tenant can fix. Such problems
@@ -25,7 +26,7 @@ type Trouble struct {
 
 	id fsm.DispatcherID
 	// sinceMS is zero if the shard has failed more often than its history reaches back. failures then orders it.
-	sinceMS  uint64
+	sinceMS  int64
 	failures uint32
 }
 
@@ -35,12 +36,12 @@ func newerTrouble(a, b Trouble) int {
 }
 
 // addTroubled adds a shard to the tally of one of its own problems. A shard with two problems counts once, with the first.
-func (c *census) addTroubled(to *tally, reason string, t fsm.Table, row fsm.Dispatcher, sinceMS uint64) {
+func (c *census) addTroubled(to *tally, reason string, t fsm.Table, row fsm.Dispatcher, sinceMS int64) {
 	to.add(t, row, sinceMS)
 	c.noteTrouble(reason, t, row, sinceMS)
 }
 
-func (c *census) noteTrouble(reason string, t fsm.Table, row fsm.Dispatcher, sinceMS uint64) {
+func (c *census) noteTrouble(reason string, t fsm.Table, row fsm.Dispatcher, sinceMS int64) {
 	if c.lastTroubled == row.ID {
 		return
 	}
@@ -51,9 +52,9 @@ func (c *census) noteTrouble(reason string, t fsm.Table, row fsm.Dispatcher, sin
 
 // addFailing is addTroubled for a run of failures.
 func (e *Evaluator) addFailing(c *census, to *tally, reason string, t fsm.Table, row fsm.Dispatcher) {
-	records, sinceMS := failures(e.View, row), row.FailedMS
+	records, sinceMS := failures(e.View, row), e.wall(row.FailedMS)
 	if len(records) > 0 {
-		sinceMS = records[0].EndedMS
+		sinceMS = e.wall(records[0].EndedMS)
 	}
 	to.add(t, row, sinceMS)
 	if len(records) < int(row.Failures) {
@@ -89,7 +90,7 @@ func (e *Evaluator) tolerated(c *census) int {
 func (e *Evaluator) tolerates(c *census) bool { return c.troubled <= e.tolerated(c) }
 
 // tolerate turns the finding about some shards' own problem into a warning that does not escalate.
-func (e *Evaluator) tolerate(c *census, f Finding) problem {
+func (e *Evaluator) tolerate(c *census, f concern.Concern) problem {
 	f.NeedsAction = false
 	f.NextStep += fmt.Sprintf(" The group requires action when more than %d of its shards fail.", e.tolerated(c))
 	return problem{f, neverByAge}

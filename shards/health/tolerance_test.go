@@ -79,7 +79,7 @@ func (g *tenants) is(want string) Health {
 	g.t.Helper()
 	h := g.evaluate()
 	got := string(h.State)
-	for _, f := range h.Findings {
+	for _, f := range h.Concerns {
 		got += " " + f.Reason + map[bool]string{true: "!"}[f.NeedsAction]
 	}
 	require.Equal(g.t, want, got)

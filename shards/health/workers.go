@@ -17,7 +17,7 @@ type worker struct {
 func (e *Evaluator) readWorkers() {
 	// A new leader gives the workers a moment to connect. If its predecessor has found shards without an owner, that
 	// concern must not disappear meanwhile.
-	_, unowned := e.openFor(ReasonShardUnowned)
+	_, unowned := e.Recorded(ReasonShardUnowned)
 	for n := range e.View.Workers(e.group.Name) {
 		if n.Status != fsm.NodeStatusLive {
 			continue

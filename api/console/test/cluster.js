@@ -21,6 +21,8 @@ export class Sandbox {
   dir = mkdtempSync(join(tmpdir(), "weir-console-"));
   /** @type {import("node:child_process").ChildProcess | undefined} */
   #process;
+  /** What that process has printed. */
+  output = "";
 
   /** @param {Record<string, string>} variables Further environment variables of the long-running process. */
   constructor(variables = {}) {
@@ -42,14 +44,99 @@ export class Sandbox {
    * @param {string[]} args
    */
   startProgram(program, args) {
-    const child = spawn(program, args, { cwd: this.dir, env: { ...env, ...this.variables }, stdio: "ignore" });
-    process.once("exit", () => child.kill("SIGKILL")); // the children of weir dev exit with it
+    const child = spawn(program, args, {
+      cwd: this.dir,
+      env: { ...env, ...this.variables },
+      stdio: ["ignore", "pipe", "ignore"],
+    });
+    child.stdout.on("data", (text) => {
+      this.output += text;
+    });
+    const kill = () => child.kill("SIGKILL"); // the children of weir dev exit with it
+    process.once("exit", kill);
+    child.once("exit", () => process.off("exit", kill));
     this.#process = child;
   }
 
-  async stop() {
+  /** Keeps the directory. */
+  async killProcess() {
     if (this.#process?.kill("SIGKILL")) await once(this.#process, "exit");
+  }
+
+  async stop() {
+    await this.killProcess();
     await eventually(() => rmSync(this.dir, { recursive: true, force: true }));
+  }
+}
+
+/**
+ * @param {string} script A file in this directory.
+ * @param {Record<string, string>} variables
+ * @param {string[]} args
+ */
+function startPython(script, variables, ...args) {
+  const path = (/** @type {string} */ relative) => fileURLToPath(new URL(relative, import.meta.url));
+  const worker = new Sandbox({ ...variables, PYTHONPATH: path("../../../sdk/python/src") });
+  worker.startProgram("/usr/bin/python3", ["-B", path(script), ...args]);
+  return worker;
+}
+
+/** Three servers with TLS, each of which can be killed and started again. Ann is an administrator, and Bob a reader. */
+export class SecureCluster extends Sandbox {
+  /** @type {{ id: string, raft: string, grpc: string, http: string, sandbox: Sandbox }[]} */
+  servers = [];
+
+  async open() {
+    await this.run("tls", "ca");
+    await this.run("tls", "issue", "operator", "ann");
+    await this.run("tls", "issue", "reader", "bob");
+    const addresses = await freeAddresses(9);
+    for (const id of ["s1", "s2", "s3"]) {
+      const [raft = "", grpc = "", http = ""] = addresses.splice(0, 3);
+      await this.run("tls", "issue", "server", id, "--host", "127.0.0.1");
+      this.servers.push({ id, raft, grpc, http, sandbox: new Sandbox() });
+    }
+    for (const server of this.servers) this.startServer(server);
+  }
+
+  /** @param {string} name Such as bob.reader. */
+  files(name) {
+    const [ca, cert, key] = ["ca.crt", `${name}.crt`, `${name}.key`].map((file) => join(this.dir, "tls", file));
+    return { ca: `${ca}`, cert: `${cert}`, key: `${key}` };
+  }
+
+  /** @param {string} name */
+  #flags = (name) => Object.entries(this.files(name)).flatMap(([flag, path]) => [`--tls-${flag}`, path]);
+  #addresses = () => this.servers.map(({ grpc }) => grpc).join(",");
+
+  /** @param {SecureCluster["servers"][number]} server */
+  startServer({ id, http, sandbox }) {
+    const peers = this.servers.flatMap((peer) => ["--peer", `${peer.id}=${peer.raft}=${peer.grpc}`]);
+    sandbox.start("server", "--id", id, "--data", "data", ...peers, "--http", http, ...this.#flags(`${id}.server`));
+  }
+
+  /** @param {string[]} args Ann runs them. */
+  cli(...args) {
+    return this.run(...args, "--servers", this.#addresses(), "--timeout", "60s", ...this.#flags("ann.operator"));
+  }
+
+  /**
+   * @param {string} script
+   * @param {string} group Its certificate must have been issued.
+   * @param {string[]} args
+   */
+  startPythonWorker(script, group, ...args) {
+    const { ca, cert, key } = this.files(`${group}.worker`);
+    return startPython(
+      script,
+      { WEIR_SERVERS: this.#addresses(), WEIR_TLS_CA: ca, WEIR_TLS_CERT: cert, WEIR_TLS_KEY: key },
+      ...args,
+    );
+  }
+
+  async stop() {
+    await Promise.all(this.servers.map(({ sandbox }) => sandbox.stop()));
+    await super.stop();
   }
 }
 
@@ -94,10 +181,7 @@ export class DevCluster extends Sandbox {
    * @param {string} script A file in this directory.
    */
   startPythonWorker(script) {
-    const path = (/** @type {string} */ relative) => fileURLToPath(new URL(relative, import.meta.url));
-    const worker = new Sandbox({ WEIR_SERVERS: this.#state().servers.join(","), PYTHONPATH: path("../../../sdk/python/src") });
-    worker.startProgram("/usr/bin/python3", ["-B", path(script)]);
-    return worker;
+    return startPython(script, { WEIR_SERVERS: this.#state().servers.join(",") });
   }
 
   /** @param {string} name A server or an agent. */

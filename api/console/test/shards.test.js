@@ -137,7 +137,7 @@ describe("the shards in the console", { skip }, () => {
     await prepare(shardCard("6"), "Resume");
     await cluster.cli("group", "resume", "billing", "6");
     await cluster.cli("group", "park", "billing", "6");
-    assert.match(await confirm("Resume"), /Rejected.*GROUP_CHANGED/s);
+    assert.match(await confirm("Resume"), /Rejected.*STATE_CHANGED/s);
     assert.deepEqual(await parked("billing"), ["6"]);
   });
 
@@ -147,7 +147,7 @@ describe("the shards in the console", { skip }, () => {
     await prepare(header(), "Resume");
     await cluster.cli("group", "resume", "billing");
     await cluster.cli("group", "pause", "billing");
-    assert.match(await confirm("Resume"), /Rejected.*GROUP_CHANGED/s);
+    assert.match(await confirm("Resume"), /Rejected.*STATE_CHANGED/s);
     assert.equal((await call(cluster.url, "Groups/GetGroup", { name: "billing" })).group?.status, "GROUP_STATUS_PAUSED");
 
     await page.reload();

@@ -3,7 +3,7 @@
 /** @import { Params } from "./lib/route.js" */
 /** @import { View } from "./ui/widgets.js" */
 
-import { actionDialog, closeAction, showActionDialog } from "./actions/dialog.js";
+import { actionDialog, closeAction, forgetOffers, showActionDialog } from "./actions/dialog.js";
 import { dropUnused, startPolling } from "./data/cache.js";
 import { nodeList } from "./data/cluster.js";
 import { followOwnership } from "./data/live.js";
@@ -35,6 +35,7 @@ const loaders = new Map([
   ["dispatcher", async () => (await import("./pages/dispatcher.js")).dispatcherPage],
   ["operator", async () => (await import("./pages/operator.js")).operatorPage],
   ["barrier", async () => (await import("./pages/barrier.js")).barrierPage],
+  ["barriers", async () => (await import("./pages/barriers.js")).barriersPage],
   ["search", async () => (await import("./pages/search.js")).searchPage],
 ]);
 /** @type {Map<string, Page>} */
@@ -75,6 +76,7 @@ function render() {
   assignStyles(nodeList().data?.nodes);
   followOwnership(page === "map" && !document.hidden);
 
+  forgetOffers();
   const view = pageNamed(page)(params);
   const main = h("main", { key, tabindex: -1, class: page === "map" ? "map-page" : "page" }, view.body);
   patch([sidebar(page), h("div", { class: "content" }, banner(), main), actionDialog()], document.body);

@@ -50,7 +50,7 @@ func limits() map[string]Limit {
 		.wal_status .version JoinRequest.raft_address JoinRequest.directory OperatorSpec.from OperatorSpec.to PlacementRules.spread_by
 		PullHistoryRequest.process TaskResult.plugin .shard ReconciliationResult.origin`)
 	set(Limit{Bytes: lineBytes}, `.source .sink .page_token .why .by .schema .table TableRef.name TableSpec.name SourceTable.name Progress.cursors
-		PlacementReport.notes Progress.notes`)
+		ListShardsRequest.name_contains PlacementReport.notes Progress.notes`)
 	set(Limit{Bytes: keyBytes}, `Span.start Span.end Span.start_text Span.end_text Key.text GetOwnerRequest.key Progress.split_key
 		ReconciliationResult.cursor`)
 	// These come from a source. Rejecting them would end the agent's session or task, and no report would say why.

@@ -20,6 +20,7 @@ const (
 	nodeLane
 	failureLane
 	schemaLane
+	barrierLane
 	concernLane
 	laneCount
 )
@@ -33,7 +34,7 @@ const (
 	// A lane may store burstBytes at once, and bytesPerRound in the long run. All lanes together then need more than two days to
 	// replace the events that an eviction keeps.
 	burstBytes    = 256 << 10
-	bytesPerRound = 40
+	bytesPerRound = 34
 	// maxSimilar events with the same similarity can wait separately, and maxWaiting in all. Further ones are only counted.
 	maxSimilar = 20
 	maxWaiting = 200

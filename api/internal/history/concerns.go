@@ -173,3 +173,29 @@ func (r *Recorder) ConcernSince(reason, subject string) (unixMS int64, ok bool) 
 	}
 	return c.GetSinceUnixMs(), true
 }
+
+// Date is the one place that dates concerns. The rules give the beginning that their evidence shows, but that moves: old failures are
+// evicted, ages are measured again, and a new leader has seen nothing. So the first date stays for as long as the concern lasts.
+func (r *Recorder) Date(c *weirv1.Concern) {
+	if recordedMS, open := r.ConcernSince(c.GetReason(), c.GetSubject()); open {
+		c.SinceUnixMs = recordedMS
+		return
+	}
+	if c.GetSinceUnixMs() != 0 && r.dir != "" { // without rounds, no date would be forgotten
+		first, _ := r.firstDates.LoadOrStore(keyOf(c.GetReason(), c.GetSubject()), min(c.GetSinceUnixMs(), r.host.Wall()))
+		c.SinceUnixMs, _ = first.(int64)
+	}
+}
+
+// forgetDates keeps only those of the current concerns, which the history may have no room for.
+func (r *Recorder) forgetDates(current []*weirv1.Concern) {
+	keep := map[any]bool{}
+	for _, c := range current {
+		keep[keyOf(c.GetReason(), c.GetSubject())] = true
+	}
+	for key := range r.firstDates.Range {
+		if !keep[key] {
+			r.firstDates.Delete(key)
+		}
+	}
+}

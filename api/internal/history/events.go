@@ -23,6 +23,7 @@ const (
 	kindNode     = "node"
 	kindFailure  = "failure"
 	kindSchema   = "schema"
+	kindBarrier  = "barrier"
 	kindConcern  = "concern"
 	kindResolved = "resolved"
 )
@@ -74,7 +75,8 @@ func (r *Recorder) Events(
 
 func matches(req *weirv1.ListEventsRequest, e *event) bool {
 	is := func(wanted, value string) bool { return wanted == "" || wanted == value }
-	return is(req.GetChangefeed(), e.GetChangefeed()) && is(req.GetGroup(), e.GetGroup()) && is(req.GetNode(), e.GetNode()) &&
+	isOfNode := is(req.GetNode(), e.GetNode()) || is(req.GetNode(), e.GetFormerNode())
+	return is(req.GetChangefeed(), e.GetChangefeed()) && is(req.GetGroup(), e.GetGroup()) && isOfNode &&
 		(len(req.GetKinds()) == 0 || slices.Contains(req.GetKinds(), e.GetKind())) &&
 		(!req.GetOnlyProblems() || e.GetSeverity() != weirv1.Severity_SEVERITY_UNSPECIFIED)
 }

@@ -16,7 +16,7 @@ import (
 // outcomesOf returns the events of the placements, operators and barriers that have ended in a range of entries. The state
 // retains them, newest first, so reading them later keeps this work off the goroutine that applies the log.
 func outcomesOf(view *fsm.View, times entryTimes) []routedEvent {
-	return slices.Concat(failures(view, times), operators(view, times), schemaChanges(view, times))
+	return slices.Concat(failures(view, times), operators(view, times), schemaChanges(view, times), groupBarriers(view, times))
 }
 
 func lostWithNode(reason string) bool {
@@ -169,7 +169,7 @@ func (b *operatorBatch) describe(view *fsm.View) routedEvent {
 		e := about(op.Changefeed, text)
 		e.Kind, e.Node, e.Index = kindNode, string(b.lostNode), op.Ended
 		if isGroup {
-			e.Shards = boundShards(b.names())
+			setShards(e, b.names())
 		}
 		return routedEvent{e, nodeLane}
 	}
@@ -189,6 +189,7 @@ func (b *operatorBatch) describe(view *fsm.View) routedEvent {
 	}
 	e := about(op.Changefeed, operatorVerb(op)+" "+object)
 	e.Kind, e.By, e.Index, e.Table, e.Node = kindRequest, op.By, op.Ended, table, string(op.To)
+	e.FormerNode = string(op.From)
 	if isGroup && strings.HasPrefix(op.By, "node ") { // a worker's report has only triggered this step of a resize
 		e.By = ""
 	}
@@ -230,6 +231,7 @@ func schemaChanges(view *fsm.View, times entryTimes) (events []routedEvent) {
 		}
 		e := &event{
 			UnixMs: unixMS, Index: b.EndedAt, Kind: kindSchema, Changefeed: feed.Name, Cause: fsm.DisplayText(b.Notes),
+			Barrier: b.Key.At.String(), BarrierNumber: b.Key.Run,
 			Summary: "Changefeed " + feed.Name + " passed a schema change: " + strings.Join(strings.Fields(b.Spec.Statement), " "),
 		}
 		if len(b.Spec.Tables) > 0 {
@@ -238,4 +240,29 @@ func schemaChanges(view *fsm.View, times entryTimes) (events []routedEvent) {
 		events = append(events, routedEvent{e, schemaLane})
 	}
 	return events
+}
+
+// groupBarriers leaves out the interval's checkpoints, which are routine.
+func groupBarriers(view *fsm.View, times entryTimes) (events []routedEvent) {
+	for group := range view.Groups() {
+		for b := range view.GroupBarriers(&group) {
+			unixMS, ok := times.of(b.EndedAt)
+			if !ok && b.Status == fsm.BarrierEnded {
+				break
+			}
+			if ok && !b.OfInterval() {
+				events = append(events, routedEvent{describeGroupBarrier(group.Name, &b, unixMS), barrierLane})
+			}
+		}
+	}
+	return events
+}
+
+func describeGroupBarrier(group string, b *fsm.Barrier, unixMS int64) *event {
+	e := &event{UnixMs: unixMS, Index: b.EndedAt, Kind: kindBarrier, Group: group, Barrier: b.Name, BarrierNumber: b.Key.At.TS}
+	e.Summary = fmt.Sprintf("Barrier %s of group %s completed.", b.Name, group)
+	if b.Result != fsm.BarrierWritten {
+		e.Severity, e.Summary = warning, fmt.Sprintf("Barrier %s of group %s was canceled: %s.", b.Name, group, b.CancelCause())
+	}
+	return e
 }

@@ -49,6 +49,8 @@ type Recorder struct {
 	applied appliedLog
 	loaded  chan struct{} // closed when the files have been read, or diskPatience has passed
 	decoded atomic.Pointer[decodedConcerns]
+	// firstDates maps a concernKey to the date that it has been shown with, until the history has it.
+	firstDates sync.Map
 
 	// Only the goroutine of Run uses these.
 	cursors        map[fsm.ServerID]*weirv1.PullHistoryRequest
@@ -154,6 +156,7 @@ func (r *Recorder) observe(ctx context.Context) {
 	view := r.leaderView()
 	if view == nil {
 		r.unobserved = 0
+		r.forgetDates(nil)
 		return
 	}
 	r.unobserved++
@@ -169,6 +172,7 @@ func (r *Recorder) observe(ctx context.Context) {
 	nowMS := r.host.Wall()
 	r.store.addSamples(nowMS-spanMS, spanMS, samples)
 	r.submit(concernLane, r.concerns.update(r.store, view.Meta(), concerns, nowMS-spanMS, nowMS)...)
+	r.forgetDates(concerns)
 }
 
 // checkContact records an outage while it lasts, when no leader can. An election does not span two rounds.

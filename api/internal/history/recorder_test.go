@@ -241,6 +241,24 @@ func TestConcernsPassToTheNextLeader(t *testing.T) {
 	require.Equal(t, []string{"A lasts.", "B ends.", "Ended after 15s: B ends.", "A is worse."}, summaries)
 }
 
+func TestAConcernKeepsItsFirstDateForAsLongAsItLasts(t *testing.T) {
+	r := newRig(t)
+	dated := func(evidenceMS int64) *weirv1.Concern {
+		c := &weirv1.Concern{Reason: "A", Subject: "a", Severity: warning, SinceUnixMs: evidenceMS}
+		r.Date(c)
+		return c
+	}
+	first := r.nowMS - 1000
+	require.Equal(t, first, dated(first).GetSinceUnixMs())
+	require.Equal(t, first, dated(first-300).GetSinceUnixMs(), "before the history has it")
+	r.current = []*weirv1.Concern{dated(first + 300)}
+	r.rounds(2)
+	require.Equal(t, first, dated(first-60_000).GetSinceUnixMs())
+	r.current = nil
+	r.rounds(endedAfter + 1)
+	require.Equal(t, r.nowMS, dated(r.nowMS).GetSinceUnixMs())
+}
+
 func TestRecurringConcernLastsFromItsOwnBeginning(t *testing.T) {
 	r := newRig(t)
 	for range 2 {

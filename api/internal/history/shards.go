@@ -1,7 +1,6 @@
 package history
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/weir-project/weir/fsm"
@@ -13,16 +12,17 @@ const (
 	maxShardBytes = 2 << 10
 )
 
-// boundShards returns the first names that an event has room for.
-func boundShards(names []string) []string {
+// setShards gives an event the first names that it has room for.
+func setShards(e *event, names []string) {
+	e.ShardCount = uint32(len(names))
 	size := 0
 	for i, name := range names {
 		size += len(name)
 		if i == maxShards || size > maxShardBytes {
-			return names[:i]
+			return
 		}
+		e.Shards = append(e.Shards, name)
 	}
-	return names
 }
 
 // shardList returns "shard a", "shards a, b" or, for many shards, their number.
@@ -40,7 +40,8 @@ func shardList(names []string) string {
 func describeShardChange(c *fsm.ChangeShards) *event {
 	if len(c.Park) > 0 {
 		e := aboutGroup(c.Group, "parked "+shardList(c.Park))
-		e.Reason, e.Shards = fsm.ShardParked.String(), slices.Clone(boundShards(c.Park))
+		e.Reason = fsm.ShardParked.String()
+		setShards(e, c.Park)
 		return e
 	}
 	var parts []string
@@ -57,7 +58,7 @@ func describeResume(c *fsm.ResumeGroup) *event {
 	switch {
 	case len(c.Shards) > 0:
 		e := aboutGroup(c.Name, "resumed "+shardList(c.Shards))
-		e.Shards = slices.Clone(boundShards(c.Shards))
+		setShards(e, c.Shards)
 		return e
 	case c.Failed:
 		return aboutGroup(c.Name, "resumed its failed shards")

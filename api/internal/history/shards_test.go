@@ -53,7 +53,11 @@ func TestRequestsForShardsAreSentences(t *testing.T) {
 }
 
 func TestAnEventKeepsABoundedListOfShards(t *testing.T) {
-	require.Len(t, boundShards(make([]string, 10_000)), maxShards)
+	many, large := &event{}, &event{}
+	setShards(many, make([]string, 10_000))
+	require.Len(t, many.GetShards(), maxShards)
+	require.EqualValues(t, 10_000, many.GetShardCount())
 	long := strings.Repeat("x", maxShardBytes/2)
-	require.Len(t, boundShards([]string{long, long, long}), 2)
+	setShards(large, []string{long, long, long})
+	require.Len(t, large.GetShards(), 2)
 }

@@ -24,7 +24,7 @@ func cleanEvent(e *event) {
 	for _, text := range []*string{&e.Summary, &e.Cause, &e.NextStep} {
 		*text = clean(*text)
 	}
-	for _, name := range []*string{&e.Reason, &e.By, &e.Changefeed, &e.Group, &e.Table, &e.Node, &e.Server} {
+	for _, name := range []*string{&e.Reason, &e.By, &e.Changefeed, &e.Group, &e.Table, &e.Node, &e.FormerNode, &e.Server} {
 		*name = clip.Text(*name, maxName)
 	}
 }

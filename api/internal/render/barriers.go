@@ -11,12 +11,11 @@ import (
 // Barrier renders an open or ended barrier.
 func Barrier(view *fsm.View, b fsm.Barrier) *weirv1.Barrier {
 	feed, _ := view.ChangefeedByID(b.Key.Changefeed)
-	writer, _ := view.NodeOf(b.WriterIncarnation)
 	row := &weirv1.Barrier{
 		Changefeed: feed.Name, ChangefeedId: uint64(b.Key.Changefeed), Run: b.Key.Run, At: nodewire.FromPosition(b.Key.At),
 		Spec: nodewire.FromSpec(&b.Spec), Status: weirv1.BarrierStatus(b.Status), Result: weirv1.BarrierResult(b.Result),
 		TriggerSaid: b.TriggerSaid, Permission: b.Permission, Writer: uint64(b.Writer), WriterEpoch: uint64(b.WriterEpoch),
-		WriterNode: string(writer.Name), WriterIncarnation: uint64(b.WriterIncarnation), NotBegun: b.NotBegun, Unknown: b.Unknown,
+		WriterNode: writerNode(view, &b), WriterIncarnation: uint64(b.WriterIncarnation), NotBegun: b.NotBegun, Unknown: b.Unknown,
 		OpenedAt: b.OpenedAt, GrantedAt: b.GrantedAt, WrittenAt: b.WrittenAt, EndedAt: b.EndedAt, OpenedMs: b.OpenedMS,
 		OpenedBy: uint64(b.OpenedBy), DeadlineMs: b.DeadlineMS, StuckAt: b.StuckAt, Notes: ValidText(fsm.DisplayText(b.Notes)),
 	}

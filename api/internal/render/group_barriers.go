@@ -11,8 +11,11 @@ func GroupBarrier(view *fsm.View, group string, b fsm.Barrier, wallMS int64) *we
 	nowMS := view.Meta().TimeMS
 	out := &weirv1.GroupBarrier{
 		Group: group, Name: b.Name, Number: b.Key.At.TS, Shards: b.Arrived, Arrived: b.Arrived, Begun: b.Begun(), Canceling: b.Canceling,
-		FoundInStream: !b.Requested(), OpenedAt: b.OpenedAt, EndedAt: b.EndedAt, OpenedUnixMs: wallMS - int64(nowMS-b.OpenedMS),
+		FoundInStream: !b.Requested(), OpenedAt: b.OpenedAt, EndedAt: b.EndedAt, OpenedUnixMs: view.WallMS(b.OpenedMS, wallMS),
 		OpenMs: nowMS - b.OpenedMS, TimeoutMs: b.DeadlineMS - b.OpenedMS, EndedBeforeRequest: b.Repeated, Checkpoint: b.Checkpoint,
+	}
+	if b.Begun() {
+		out.LastActor, out.Attempts = lastActor(view, &b), b.Permission
 	}
 	if b.Requested() {
 		out.RequestedBy = ValidText(b.By)

@@ -33,10 +33,14 @@ func Drain(view *fsm.View, n fsm.Node, mayRun Eligibility) *weirv1.Drain {
 	drain := &weirv1.Drain{Since: n.DrainSince, By: n.DrainBy, From: n.DrainFrom, Left: view.DrainLeft(n), ConfirmedAt: n.DrainedAt}
 	switch {
 	case drain.GetLeft() > 0:
-		leaving := fmt.Sprintf("%d dispatchers to leave it; see them with: weir dispatcher list --node %s",
-			drain.GetLeft(), shellword.Quote(string(n.Name)))
+		ending := "s"
+		if drain.GetLeft() == 1 {
+			ending = ""
+		}
+		leaving := fmt.Sprintf("%d dispatcher%s to leave it; see them with: weir dispatcher list --node %s",
+			drain.GetLeft(), ending, shellword.Quote(string(n.Name)))
 		if n.Group != "" {
-			leaving = fmt.Sprintf("%d shards to leave it; see them with: weir group shards %s", drain.GetLeft(), n.Group)
+			leaving = fmt.Sprintf("%d shard%s to leave it; see them with: weir group shards %s", drain.GetLeft(), ending, n.Group)
 		}
 		drain.WaitsFor = cmp.Or(waitsFor(n, NewDrainChecker(view, mayRun).Obstacle(n)), leaving)
 	case n.DrainedAt == 0 && n.Status == fsm.NodeStatusLive && n.Group != "":

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/concern"
 )
 
 // barrierStallMS is how long a barrier may be open before it counts as stalled, unless its deadline is shorter.
@@ -56,8 +57,8 @@ func (e *evaluation) describeBarrier(b fsm.Barrier) string {
 	}
 }
 
-func (e *evaluation) undecided(b fsm.Barrier) Concern {
-	return Concern{
+func (e *evaluation) undecided(b fsm.Barrier) concern.Concern {
+	return concern.Concern{
 		Summary:  e.summary("needs a decision about the barrier at " + b.Key.At.String()),
 		Cause:    "Its writer has ended, and it is unknown whether the change reached the sink.",
 		NextStep: "Check whether the sink has the change, and record the answer with weir barrier decide.",

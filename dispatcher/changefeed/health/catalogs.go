@@ -9,6 +9,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
 	"github.com/weir-project/weir/internal/base/clip"
+	"github.com/weir-project/weir/internal/base/concern"
 )
 
 const mayDiffer = "may differ from its source"
@@ -31,14 +32,14 @@ func (e *evaluation) checkCatalogs(only *fsm.Table) {
 		}
 		e.add(finding{severity: damaged, sinceMS: f.SinceMS, reason: f.Reason, detail: detail})
 		// The table's dispatcher may have found the same.
-		if !slices.ContainsFunc(e.concerns, func(other Concern) bool { return other.Reason == c.Reason && other.Subject == c.Subject }) {
+		if !slices.ContainsFunc(e.concerns, func(other concern.Concern) bool { return other.Reason == c.Reason && other.Subject == c.Subject }) {
 			e.list(c)
 		}
 	}
 }
 
-func (e *evaluation) differenceConcern(f *inspection.Finding) Concern {
-	c := Concern{
+func (e *evaluation) differenceConcern(f *concern.Concern) concern.Concern {
+	c := concern.Concern{
 		Command: e.command("changefeed check"),
 		Summary: e.summary("cannot be compared with the catalogs of its source and sink"),
 	}

@@ -7,11 +7,12 @@ import (
 
 	"github.com/weir-project/weir/dispatcher/changefeed/inspection"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/concern"
 )
 
 func (f *fixture) actionsWith(feed fsm.Changefeed, difference string) (reasons []string) {
 	in := f.input()
-	in.Differences = []inspection.Finding{{Reason: difference, NeedsAction: true}}
+	in.Differences = []concern.Concern{{Reason: difference, NeedsAction: true}}
 	for _, c := range Evaluate(in, feed).Concerns {
 		if c.NeedsAction {
 			reasons = append(reasons, c.Reason)

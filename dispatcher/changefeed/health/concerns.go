@@ -6,32 +6,15 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/concern"
 	"github.com/weir-project/weir/internal/base/shellword"
 )
 
 // patienceMS is how long a problem that can end by itself may last before it needs a person.
 const patienceMS = 60_000
 
-// Concern is a problem of a changefeed, described for the person on call.
-type Concern struct {
-	advice.Message
-	// Reason and Subject identify the concern for as long as it lasts.
-	Reason, Subject string
-	NeedsAction     bool
-	// Command is a shell command for the next step. It may be empty.
-	Command string
-	// SinceMS is in Unix milliseconds, and Index is the log entry that caused the problem. Each is 0 if unknown.
-	SinceMS int64
-	Index   uint64
-	// The affected objects, where they apply.
-	Table      fsm.TableRef
-	Dispatcher fsm.DispatcherID
-	Barrier    fsm.Position
-}
-
 // report records a finding that has a concern of its own.
-func (e *evaluation) report(f finding, c Concern) {
+func (e *evaluation) report(f finding, c concern.Concern) {
 	e.add(f)
 	c.Reason = cmp.Or(c.Reason, f.reason)
 	c.SinceMS = f.sinceMS
@@ -39,7 +22,7 @@ func (e *evaluation) report(f finding, c Concern) {
 }
 
 // list adds a concern, which by default is about the whole changefeed.
-func (e *evaluation) list(c Concern) {
+func (e *evaluation) list(c concern.Concern) {
 	if c.Subject == "" {
 		c.Subject = "changefeed " + e.feed.Name
 	}
@@ -61,9 +44,9 @@ func (e *evaluation) command(words string) string {
 }
 
 // tableConcern begins a concern about one table. words is the command that deals with it.
-func (e *evaluation) tableConcern(table fsm.Table, predicate, words string) Concern {
+func (e *evaluation) tableConcern(table fsm.Table, predicate, words string) concern.Concern {
 	name := refOf(table)
-	return Concern{
+	return concern.Concern{
 		Summary: fmt.Sprintf("Table %s of changefeed %s %s.", name, e.feed.Name, predicate),
 		Subject: fmt.Sprintf("table %s of changefeed %s", name, e.feed.Name), Table: name, NeedsAction: true,
 		Command: e.command(words) + " --table " + shellword.Quote(name.String()),
@@ -73,25 +56,10 @@ func (e *evaluation) tableConcern(table fsm.Table, predicate, words string) Conc
 func refOf(table fsm.Table) fsm.TableRef { return fsm.TableRef{Schema: table.Schema, Name: table.Name} }
 
 // finishConcerns adds the concerns that depend on the result, and returns them all.
-func (e *evaluation) finishConcerns(h *Health) []Concern {
+func (e *evaluation) finishConcerns(h *Health) []concern.Concern {
 	stalled := e.listStall(h.SinceMS)
 	if h.episode.sinceMS != 0 && !stalled && h.State != Stopped { // a stall explains the lag
 		e.listLag(h.episode)
 	}
-	e.keepStartTimes()
 	return e.concerns
-}
-
-// keepStartTimes gives each concern the earliest time at which this leader has dated it. The evidence for that time does not
-// last: old failures leave the history, and a dispatcher that moves reports a new age.
-func (e *evaluation) keepStartTimes() {
-	began := make(map[[2]string]int64, len(e.Previous.Concerns))
-	for i := range e.Previous.Concerns {
-		c := &e.Previous.Concerns[i]
-		began[[2]string{c.Reason, c.Subject}] = c.SinceMS
-	}
-	for i := range e.concerns {
-		c := &e.concerns[i]
-		c.SinceMS = min(cmp.Or(began[[2]string{c.Reason, c.Subject}], c.SinceMS), e.NowMS)
-	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/concern"
 )
 
 func (f *fixture) reports(p session.Progress) {
@@ -16,7 +17,7 @@ func (f *fixture) reports(p session.Progress) {
 }
 
 // expectConcern requires the changefeed's health, its only concern and the status of its table to agree.
-func (f *fixture) expectConcern(state State, reason, tableState string) Concern {
+func (f *fixture) expectConcern(state State, reason, tableState string) concern.Concern {
 	f.t.Helper()
 	h := f.expect(state, reason)
 	require.Len(f.t, h.Concerns, 1)

@@ -8,6 +8,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/changefeed/inspection"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/concern"
 )
 
 // Health must not be ok while a part of a changefeed is not replicating, but a planned move must not raise an alert either.
@@ -91,7 +92,7 @@ type evaluation struct {
 	inspected *Source
 
 	worst     finding
-	concerns  []Concern
+	concerns  []concern.Concern
 	tables    Tables
 	spans     Spans
 	differing int
@@ -140,7 +141,7 @@ func Evaluate(in Input, feed fsm.Changefeed) Health {
 func (e *evaluation) add(f finding) { e.worst.keepWorst(f) }
 
 // wall converts log time to Unix milliseconds.
-func (e *evaluation) wall(logMS uint64) int64 { return e.NowMS - int64(e.meta.TimeMS-logMS) }
+func (e *evaluation) wall(logMS uint64) int64 { return e.View.WallMS(logMS, e.NowMS) }
 
 func (e *evaluation) result() Health {
 	episode := e.followLag()

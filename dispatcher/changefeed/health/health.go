@@ -6,10 +6,10 @@
 package health
 
 import (
-	"github.com/weir-project/weir/dispatcher/changefeed/inspection"
 	"github.com/weir-project/weir/dispatcher/changefeed/taskreason"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/concern"
 )
 
 // State has the numbers of weir.v1.HealthState.
@@ -61,7 +61,7 @@ type Health struct {
 	// Lagging means that the lag is above the changefeed's threshold, and is not just the duration of a copy.
 	Lagging bool
 	// Concerns is shared between results, and must not be modified.
-	Concerns []Concern
+	Concerns []concern.Concern
 	Spans    Spans
 	Tables
 	// RowsPerSecond is the recent write rate. It is valid if Measured is set, which only the leader does.
@@ -104,7 +104,7 @@ type Input struct {
 	// Source is the result of [Source.Record], or nil.
 	Source *Source
 	// Differences are the findings of the last reconciliation.
-	Differences []inspection.Finding
+	Differences []concern.Concern
 	// Previous is the last result for the changefeed, if any. It keeps the start time fixed when the cause changes or
 	// its first record has left the history.
 	Previous Health

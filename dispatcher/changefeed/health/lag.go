@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/concern"
 )
 
 const (
@@ -66,7 +67,7 @@ func (e *evaluation) describeLag(lagMS int64) string {
 }
 
 func (e *evaluation) listLag(episode lagEpisode) {
-	c := Concern{
+	c := concern.Concern{
 		Reason: ReasonLagging, SinceMS: episode.sinceMS, Dispatcher: episode.slowest.dispatcher, Command: e.command("table list"),
 		Summary: e.summary(fmt.Sprintf("is %s behind its source (threshold %s)", seconds(episode.slowest.lagMS), seconds(e.thresholdMS()))),
 	}

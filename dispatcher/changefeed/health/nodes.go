@@ -8,6 +8,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
 	"github.com/weir-project/weir/internal/base/clip"
+	"github.com/weir-project/weir/internal/base/concern"
 	"github.com/weir-project/weir/internal/base/shellword"
 )
 
@@ -52,13 +53,13 @@ func FailsPlacements(node fsm.NodeName, reason, detail string, sinceMS int64) Su
 }
 
 // Concern describes the node for the person on call. others counts the further changefeeds that it cannot run.
-func (n *SuspectNode) Concern(changefeed string, others int) Concern {
-	c := Concern{Reason: n.Reason, Subject: "node " + string(n.Node), SinceMS: n.SinceMS, NeedsAction: n.Reason == ReasonNodeCannotConnect}
+func (n *SuspectNode) Concern(changefeed string, others int) concern.Concern {
+	c := concern.Concern{Reason: n.Reason, Subject: "node " + string(n.Node), SinceMS: n.SinceMS, NeedsAction: n.Reason == ReasonNodeCannotConnect}
 	if others > 0 {
 		changefeed += fmt.Sprintf(" and %d more", others)
 	}
 	c.Summary = fmt.Sprintf("Node %s cannot run changefeed %s, although other nodes can.", n.Node, changefeed)
-	c.explain(advice.Parse(n.Failure), "")
+	c.Explain(advice.Parse(n.Failure), "")
 	// The node's own advice assumes that the database is at fault, which the other nodes disprove.
 	c.NextStep, c.Statement = n.NextStep, ""
 	c.Command = "weir node get " + shellword.Quote(string(n.Node))

@@ -8,6 +8,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
 	"github.com/weir-project/weir/internal/base/clip"
+	"github.com/weir-project/weir/internal/base/concern"
 )
 
 // staleAfterMS is the age at which an inspection no longer counts as current. It allows for one agent that hangs.
@@ -44,7 +45,7 @@ func (s *Source) Record(feed fsm.Changefeed, nowMS int64, report *inspection.Rep
 	findings := slices.Clone(report.Findings)
 	for i := range findings {
 		findings[i].SinceMS = nowMS
-		if known := slices.IndexFunc(next.Findings, func(f inspection.Finding) bool { return f.Reason == findings[i].Reason }); known >= 0 {
+		if known := slices.IndexFunc(next.Findings, func(f concern.Concern) bool { return f.Reason == findings[i].Reason }); known >= 0 {
 			findings[i].SinceMS = next.Findings[known].SinceMS
 		}
 	}
@@ -66,7 +67,7 @@ func (e *evaluation) source() *Source {
 	currentAtMS := cmp.Or(s.ObservedMS, s.firstAttemptMS)
 	s.Stale = e.NowMS-currentAtMS > staleAfterMS
 	if s.Stale {
-		s.Findings = append(slices.Clone(s.Findings), inspection.Finding{
+		s.Findings = append(slices.Clone(s.Findings), concern.Concern{
 			Reason: inspection.ReasonNotInspected, SinceMS: currentAtMS,
 			Detail:   "the state of the replication slot, publication and event triggers is unknown: " + cmp.Or(s.failure, "no agent has responded"),
 			NextStep: "Check that an agent of this release is running and can connect to the source.", Command: "weir node list",
@@ -97,8 +98,8 @@ func (e *evaluation) checkSource() {
 	}
 }
 
-func (e *evaluation) sourceConcern(f inspection.Finding) Concern {
-	c := Concern{
+func (e *evaluation) sourceConcern(f concern.Concern) concern.Concern {
+	c := concern.Concern{
 		Reason: f.Reason, Subject: "source of changefeed " + e.feed.Name, NeedsAction: f.NeedsAction, SinceMS: f.SinceMS,
 		Command: cmp.Or(f.Command, e.command("changefeed get")),
 
@@ -112,7 +113,7 @@ func (e *evaluation) sourceConcern(f inspection.Finding) Concern {
 			inspection.ReasonNotInspected:       "cannot have its source inspected",
 		}[f.Reason], "has a problem at its source")),
 	}
-	c.explain(advice.Parse(f.Detail), "Check the source.")
+	c.Explain(advice.Parse(f.Detail), "Check the source.")
 	c.NextStep = cmp.Or(f.NextStep, c.NextStep)
 	retains := f.Reason == inspection.ReasonSlotAtRisk || f.Reason == inspection.ReasonWALRetained
 	switch {
@@ -127,7 +128,7 @@ func (e *evaluation) sourceConcern(f inspection.Finding) Concern {
 }
 
 // Loss returns the finding that makes resuming the changefeed pointless, or nil. s may be nil.
-func (s *Source) Loss() *inspection.Finding {
+func (s *Source) Loss() *concern.Concern {
 	if s == nil {
 		return nil
 	}

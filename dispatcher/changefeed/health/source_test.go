@@ -7,6 +7,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher/changefeed/inspection"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/concern"
 )
 
 func (f *fixture) inspect(report *inspection.Report, failure string) {
@@ -15,7 +16,7 @@ func (f *fixture) inspect(report *inspection.Report, failure string) {
 }
 
 func reportOf(reason string, needsAction bool) *inspection.Report {
-	return &inspection.Report{RetainedBytes: 7, Findings: []inspection.Finding{{Reason: reason, NeedsAction: needsAction}}}
+	return &inspection.Report{RetainedBytes: 7, Findings: []concern.Concern{{Reason: reason, NeedsAction: needsAction}}}
 }
 
 func TestOnlyFindingsThatNeedActionAffectHealth(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/concern"
 )
 
 // One cause, such as a sink that is down, stalls many dispatchers in different ways. All those findings therefore share one
@@ -74,11 +75,11 @@ func (e *evaluation) listStall(sinceMS int64) bool {
 	if f.severity == unschedulable {
 		kind = stallKind{"has no agent to run on", true}
 	}
-	c := Concern{
+	c := concern.Concern{
 		Reason: f.reason, SinceMS: sinceMS, Dispatcher: f.dispatcher,
 		Summary: e.summary(kind.predicate + e.stalledTablesText()),
 	}
-	c.explain(f.message(), "Read the log of the agent that the command below names. The changefeed retries meanwhile.")
+	c.Explain(f.message(), "Read the log of the agent that the command below names. The changefeed retries meanwhile.")
 	c.NeedsAction = kind.permanent || e.NowMS-sinceMS >= patienceMS || f.barrier.StuckAt != 0
 	e.adviseOnStall(&c, f)
 	e.list(c)
@@ -86,7 +87,7 @@ func (e *evaluation) listStall(sinceMS int64) bool {
 }
 
 // adviseOnStall completes the concern for the findings that the leader makes itself, and adds the command.
-func (e *evaluation) adviseOnStall(c *Concern, f finding) {
+func (e *evaluation) adviseOnStall(c *concern.Concern, f finding) {
 	row, _ := e.View.Dispatcher(f.dispatcher)
 	switch {
 	case f.severity == unschedulable:
@@ -105,7 +106,7 @@ func (e *evaluation) adviseOnStall(c *Concern, f finding) {
 		c.NextStep = "Find out what it waits for with the command below."
 		c.Command = fmt.Sprintf("weir dispatcher explain %d", row.ID)
 	case slices.Contains([]string{"SINK_UNREACHABLE", "SINK_DENIED", "SOURCE_ACCESS_DENIED"}, f.reason):
-		c.then("The command below tests the connection.")
+		c.Then("The command below tests the connection.")
 		c.Command = e.command("changefeed check")
 	case c.Statement == "":
 		c.Command = fmt.Sprintf("weir dispatcher explain %d", row.ID)

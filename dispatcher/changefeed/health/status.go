@@ -7,6 +7,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/changefeed/inspection"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/concern"
 )
 
 // reasonRolledBack is the failure of a changefeed whose sink proves that the servers have lost state.
@@ -34,11 +35,11 @@ func (e *evaluation) checkStatus() {
 
 func (e *evaluation) checkFailed(f finding) {
 	f.reason, f.detail = cmp.Or(e.feed.Reason, fsm.ChangefeedFailed.String()), e.feed.Detail
-	c := Concern{
+	c := concern.Concern{
 		Reason: f.reason, NeedsAction: true, Index: e.feed.StatusAt, Dispatcher: e.feed.FailedBy, Command: e.command("changefeed resume"),
 		Summary: e.summary("has failed, and replicates nothing"),
 	}
-	c.explain(advice.Parse(fsm.DisplayText(f.detail)), "Correct that error.")
+	c.Explain(advice.Parse(fsm.DisplayText(f.detail)), "Correct that error.")
 	switch {
 	case e.inspected.Loss() != nil || inspection.NeedsNewCopy(f.reason):
 		c.NextStep = recopyStep
@@ -47,7 +48,7 @@ func (e *evaluation) checkFailed(f finding) {
 		c.NextStep = "Recover the cluster from one server's data directory, then resume the changefeed."
 		c.Command = "weir server restore --help"
 	default:
-		c.then("The command below then resumes the changefeed.")
+		c.Then("The command below then resumes the changefeed.")
 	}
 	e.report(f, c)
 }
@@ -59,7 +60,7 @@ func (e *evaluation) checkPaused(f finding) {
 		e.add(f)
 		return
 	}
-	c := Concern{
+	c := concern.Concern{
 		Index: e.feed.StatusAt, Command: e.command("changefeed resume"),
 		Summary:  e.summary("was paused by " + cmp.Or(e.feed.StatusBy, "an unnamed requester")),
 		NextStep: "Resume it, or remove it if it is no longer needed. Its source has to keep all changes meanwhile.",
@@ -77,12 +78,12 @@ func (e *evaluation) checkRemoving(f finding) {
 		e.add(f)
 		return
 	}
-	c := Concern{
+	c := concern.Concern{
 		NeedsAction: true, Command: e.command("changefeed remove") + " --keep-slot",
 		Summary: e.summary("cannot drop its replication slot, which still retains WAL"),
 	}
-	c.explain(advice.Parse(e.feed.Detail), "Restore the agents' access to the source.")
-	c.then("Run the command below only if the source is gone for good.")
+	c.Explain(advice.Parse(e.feed.Detail), "Restore the agents' access to the source.")
+	c.Then("Run the command below only if the source is gone for good.")
 	f.severity, f.reason = failing, ReasonCleanupFailed
 	f.detail = fmt.Sprintf("the replication slot could not be dropped: %s: %s; if the source is gone for good, run: %s",
 		e.feed.Reason, e.feed.Detail, c.Command)
@@ -99,10 +100,10 @@ func (e *evaluation) checkCreating(f finding) {
 		e.add(f)
 		return
 	}
-	c := Concern{
+	c := concern.Concern{
 		NeedsAction: e.NowMS-f.sinceMS >= patienceMS,
 		Summary:     e.summary("is still being created"),
 	}
-	c.explain(f.message(), "End the long transactions at the source, or remove the changefeed.")
+	c.Explain(f.message(), "End the long transactions at the source, or remove the changefeed.")
 	e.report(f, c)
 }

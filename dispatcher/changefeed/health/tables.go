@@ -9,6 +9,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
 	"github.com/weir-project/weir/internal/base/clip"
+	"github.com/weir-project/weir/internal/base/concern"
 )
 
 // These bound the size of a result.
@@ -71,7 +72,7 @@ func (e *evaluation) checkTable(table fsm.Table) {
 func (e *evaluation) listSkipped(table fsm.Table, skip SkippedTable, sinceMS int64) {
 	c := e.tableConcern(table, "is skipped, so its changes are discarded", "table copy")
 	c.Reason, c.SinceMS = skip.Reason, sinceMS
-	c.explain(advice.Parse(skip.Detail), "Correct that.")
+	c.Explain(advice.Parse(skip.Detail), "Correct that.")
 	automatic := skip.Reason == "COPY_NEEDED" || skip.Reason == "COPY_DEFERRED"
 	switch {
 	case (automatic || skip.Reason == "SINK_HAS_ROWS") && e.NowMS-sinceMS < handoverMS:
@@ -80,7 +81,7 @@ func (e *evaluation) listSkipped(table fsm.Table, skip SkippedTable, sinceMS int
 		c.NeedsAction, c.Command = e.NowMS-sinceMS >= patienceMS, ""
 		c.NextStep = "Wait: Weir copies the table again by itself. A long transaction at the source can delay that."
 	case skip.Reason == inspection.ReasonUnknownTable:
-		isOfTable := func(f inspection.Finding) bool { return f.Reason == skip.Reason && f.Table == refOf(table) }
+		isOfTable := func(f concern.Concern) bool { return f.Reason == skip.Reason && f.Table == refOf(table) }
 		if slices.ContainsFunc(e.Differences, isOfTable) {
 			return // a reconciliation also knows whether the table has another name
 		}
@@ -88,7 +89,7 @@ func (e *evaluation) listSkipped(table fsm.Table, skip SkippedTable, sinceMS int
 			"which keeps its replica, and add it under its new name if it has one."
 		c.Command = e.tableConcern(table, "", "table drop").Command
 	default:
-		c.then("The command below then copies the table again.")
+		c.Then("The command below then copies the table again.")
 	}
 	e.list(c)
 }

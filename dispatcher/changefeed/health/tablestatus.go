@@ -8,6 +8,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
 	"github.com/weir-project/weir/internal/base/clip"
+	"github.com/weir-project/weir/internal/base/concern"
 )
 
 // The values of weir.v1.TableStatus.state.
@@ -110,19 +111,19 @@ func (e *evaluation) tableStatus(table fsm.Table) TableStatus {
 	if len(e.tables.Copies) > 0 {
 		status.Copy = e.tables.Copies[0]
 	}
-	var c Concern
-	c.explain(advice.Parse(f.detail), "")
+	var c concern.Concern
+	c.Explain(advice.Parse(f.detail), "")
 	status.Reason, status.Cause = f.reason, c.Cause
 	return status
 }
 
 // withheld returns a finding because of which the source may not be sending all changes, or nil. Findings do not say which
 // tables they affect.
-func (e *evaluation) withheld() *inspection.Finding {
+func (e *evaluation) withheld() *concern.Concern {
 	if e.inspected == nil {
 		return nil
 	}
-	i := slices.IndexFunc(e.inspected.Findings, func(f inspection.Finding) bool {
+	i := slices.IndexFunc(e.inspected.Findings, func(f concern.Concern) bool {
 		return f.NeedsAction && f.Reason != inspection.ReasonSlotAtRisk
 	})
 	if i < 0 {

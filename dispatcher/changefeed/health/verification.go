@@ -7,6 +7,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/changefeed/inspection"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/concern"
 	"github.com/weir-project/weir/internal/base/shellword"
 )
 
@@ -57,7 +58,7 @@ func Unverifiable(changefeed string, table fsm.TableRef) advice.Message {
 // checkSchedule warns if the scheduled verifications leave a part of the replica unchecked.
 func (e *evaluation) checkSchedule() {
 	v := e.feed.Verification
-	c := Concern{Reason: reasonIncomplete}
+	c := concern.Concern{Reason: reasonIncomplete}
 	switch {
 	case v.EveryMS == 0:
 		return

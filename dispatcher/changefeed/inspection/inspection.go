@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/concern"
 )
 
 // Reason codes of findings. A finding that a dispatcher would also fail with has that failure's code.
@@ -86,19 +87,5 @@ type Report struct {
 	// if there is no limit, or if the slot is already lost.
 	SafeBytes *int64
 	// Findings has the most important one first.
-	Findings []Finding
-}
-
-// Finding is one problem at the source, or one that a reconciliation has found with a table.
-type Finding struct {
-	Reason string
-	// NeedsAction keeps the changefeed's health from being ok. Any other finding is a warning, and leaves health as it is.
-	NeedsAction bool
-	// Detail says what is wrong. NextStep is a sentence that says what to do, and Command a shell command for it, if any.
-	Detail, NextStep, Command string
-	// Table and Statement are set only by a reconciliation. Statement is SQL to run at the sink, if any.
-	Table     fsm.TableRef
-	Statement string
-	// SinceMS is when the leader first saw the finding, in Unix milliseconds. Agents leave it 0.
-	SinceMS int64
+	Findings []concern.Concern
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/concern"
 )
 
 // A new leader needs one or more reconciliations to find what its predecessor had reported, and must not call the changefeed ok meanwhile.
@@ -30,7 +31,7 @@ type storedFinding struct {
 }
 
 // SplitCursor returns the findings that are stored in a cursor, and the agents' part of it.
-func SplitCursor(cursor string) (findings []Finding, rest string) {
+func SplitCursor(cursor string) (findings []concern.Concern, rest string) {
 	text, found := strings.CutPrefix(cursor, findingsPrefix)
 	if !found {
 		return nil, cursor
@@ -41,7 +42,7 @@ func SplitCursor(cursor string) (findings []Finding, rest string) {
 		return nil, cursor
 	}
 	for _, s := range stored {
-		findings = append(findings, Finding{
+		findings = append(findings, concern.Concern{
 			Reason: s.Reason, NeedsAction: s.NeedsAction, Table: fsm.TableRef{Schema: s.Schema, Name: s.Table}, SinceMS: s.SinceMS,
 			Detail: s.Detail, NextStep: s.NextStep, Command: s.Command, Statement: s.Statement,
 		})
@@ -53,7 +54,7 @@ func SplitCursor(cursor string) (findings []Finding, rest string) {
 }
 
 // JoinCursor is the inverse of [SplitCursor]. It keeps as many findings as fit, and at least one.
-func JoinCursor(findings []Finding, rest string) string {
+func JoinCursor(findings []concern.Concern, rest string) string {
 	if len(findings) == 0 {
 		return rest
 	}
@@ -76,7 +77,7 @@ func JoinCursor(findings []Finding, rest string) string {
 	return findingsPrefix + "[" + string(list) + "]" + end
 }
 
-func encodeFinding(f *Finding) string {
+func encodeFinding(f *concern.Concern) string {
 	text, _ := json.Marshal(storedFinding{ // it cannot fail for these types
 		Reason: f.Reason, NeedsAction: f.NeedsAction, Schema: f.Table.Schema, Table: f.Table.Name, SinceMS: f.SinceMS,
 		Detail: f.Detail, NextStep: f.NextStep, Command: f.Command, Statement: f.Statement,

@@ -3,6 +3,7 @@ package inspector
 import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/changefeed/inspection"
+	"github.com/weir-project/weir/internal/base/concern"
 	"github.com/weir-project/weir/internal/rpc/nodewire"
 )
 
@@ -31,7 +32,7 @@ func decodeReport(in *weirv1.SourceStatus) inspection.Report {
 		r.SafeBytes = new(in.GetSafeWalBytes())
 	}
 	for _, f := range in.GetFindings() {
-		r.Findings = append(r.Findings, inspection.Finding{
+		r.Findings = append(r.Findings, concern.Concern{
 			Reason: f.GetReason(), NeedsAction: f.GetSeverity() == weirv1.Severity_SEVERITY_ACTION_REQUIRED, Detail: f.GetDetail(),
 			NextStep: f.GetNextStep(), Command: f.GetCommand(), SinceMS: f.GetSinceUnixMs(),
 		})

@@ -8,6 +8,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/changefeed/inspection"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/concern"
 	"github.com/weir-project/weir/internal/rpc/apierror"
 )
 
@@ -41,14 +42,14 @@ func (s *feedState) noteResult(nowMS int64, err error) {
 }
 
 // findings returns what health shows after a round, with the oldest difference first.
-func (s *feedState) findings(nowMS int64, outcome *Outcome) (findings []inspection.Finding) {
+func (s *feedState) findings(nowMS int64, outcome *Outcome) (findings []concern.Concern) {
 	for _, d := range s.suspects {
 		// A doubt is left out while its table has another difference, which the user has to repair first.
 		if d.reported && !awaitsUser(d.CatalogDifference, outcome.Reported) {
 			findings = append(findings, s.finding(d, nowMS))
 		}
 	}
-	slices.SortFunc(findings, func(a, b inspection.Finding) int {
+	slices.SortFunc(findings, func(a, b concern.Concern) int {
 		return cmp.Or(cmp.Compare(a.SinceMS, b.SinceMS), cmp.Compare(a.Table.String(), b.Table.String()), cmp.Compare(a.Reason, b.Reason))
 	})
 	findings = findings[:min(len(findings), maxFindings)]
@@ -59,9 +60,9 @@ func (s *feedState) findings(nowMS int64, outcome *Outcome) (findings []inspecti
 }
 
 // finding describes a reported difference.
-func (s *feedState) finding(d *suspect, nowMS int64) inspection.Finding {
+func (s *feedState) finding(d *suspect, nowMS int64) concern.Concern {
 	obstacle := s.doubts.obstacle(fsm.TableID(d.GetTableId()))
-	f := inspection.Finding{
+	f := concern.Concern{
 		Reason: d.GetReason(), NeedsAction: true, Table: nameOf(d.CatalogDifference), Detail: d.GetDetail() + obstacle, NextStep: d.GetNextStep(),
 		Command: d.GetCommand(), Statement: d.GetStatement(), SinceMS: cmp.Or(d.reportedMS, d.confirmedMS),
 	}
@@ -75,8 +76,8 @@ func (s *feedState) finding(d *suspect, nowMS int64) inspection.Finding {
 	return f
 }
 
-func (s *feedState) failureFinding() inspection.Finding {
-	return inspection.Finding{
+func (s *feedState) failureFinding() concern.Concern {
+	return concern.Concern{
 		Reason: inspection.ReasonNotReconciled, NeedsAction: true, SinceMS: s.failingSinceMS, Detail: s.failure.Error(),
 		NextStep: "Check that the agents can read the catalogs of the source and the sink.",
 	}

@@ -24,9 +24,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/dispatcher/changefeed/inspection"
 	"github.com/weir-project/weir/dispatcher/coordinator/taskboard"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/concern"
 	"github.com/weir-project/weir/internal/rpc/apierror"
 	"github.com/weir-project/weir/internal/rpc/host"
 )
@@ -40,7 +40,7 @@ const (
 // observer is an optional interface of host.Config.Soft. Without it nothing is reconciled.
 type observer interface {
 	// ObserveTables replaces the findings of a changefeed's reconciliations.
-	ObserveTables(feed fsm.Changefeed, findings []inspection.Finding)
+	ObserveTables(feed fsm.Changefeed, findings []concern.Concern)
 }
 
 // Reconciler runs the reconciliations of one server. Its methods are safe for concurrent use.

@@ -11,6 +11,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/changefeed/inspection"
 	"github.com/weir-project/weir/dispatcher/coordinator/taskboard"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/concern"
 	"github.com/weir-project/weir/internal/rpc/apierror"
 	"github.com/weir-project/weir/internal/rpc/nodewire"
 )
@@ -273,7 +274,7 @@ func (r *round) storeStamps(ctx context.Context, repairedAt fsm.Position) error 
 }
 
 // storeFindings replaces the findings that the next leader begins with.
-func (r *round) storeFindings(ctx context.Context, findings []inspection.Finding) error {
+func (r *round) storeFindings(ctx context.Context, findings []concern.Concern) error {
 	view, err := r.host.LeaderView() // the round may have stored a new cursor
 	if err != nil {
 		return err

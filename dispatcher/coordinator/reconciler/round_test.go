@@ -8,6 +8,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/changefeed/inspection"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/concern"
 	"github.com/weir-project/weir/internal/rpc/apierror"
 )
 
@@ -32,7 +33,7 @@ func (r *rounds) judge(d *weirv1.CatalogDifference, watermark, asOf uint64) bool
 	return len(current.judge(r.nowMS)) > 0
 }
 
-func (r *rounds) findings() []inspection.Finding { return r.state.findings(r.nowMS, &Outcome{}) }
+func (r *rounds) findings() []concern.Concern { return r.state.findings(r.nowMS, &Outcome{}) }
 
 func difference(action weirv1.CatalogAction, version, changedAt uint64) *weirv1.CatalogDifference {
 	return &weirv1.CatalogDifference{Action: action, TableId: 1, Reason: "SCHEMA_MISMATCH", Version: version, ChangedAt: changedAt}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher/changefeed/inspection"
 	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/internal/base/concern"
 )
 
 // pg_upgrade rejects a logical slot that has any transaction left to decode. An anchor normally has some: the trigger's
@@ -42,7 +43,7 @@ func (in *inspector) idleAnchorTarget() uint64 {
 		return 0
 	}
 	to := (in.Watermark.TS - commitOffset) / recordAlignment * recordAlignment
-	lost := slices.ContainsFunc(in.report.Findings, func(f inspection.Finding) bool { return inspection.NeedsNewCopy(f.Reason) })
+	lost := slices.ContainsFunc(in.report.Findings, func(f concern.Concern) bool { return inspection.NeedsNewCopy(f.Reason) })
 	if lost || to <= in.report.Anchor || to < in.note.From {
 		return 0
 	}

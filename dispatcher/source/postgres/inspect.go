@@ -13,6 +13,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/changefeed/inspection"
 	"github.com/weir-project/weir/dispatcher/internal/preflight"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/concern"
 	"github.com/weir-project/weir/internal/base/shellword"
 )
 
@@ -108,7 +109,7 @@ func (in *inspector) inspect(ctx context.Context) error {
 	return in.enableFailover(ctx)
 }
 
-func (in *inspector) add(f inspection.Finding) { in.report.Findings = append(in.report.Findings, f) }
+func (in *inspector) add(f concern.Concern) { in.report.Findings = append(in.report.Findings, f) }
 
 // plugin returns the plug-in that the changefeed reads, or "" if it has no slot at all. The anchor alone does not tell,
 // because a changefeed that has migrated to pgoutput keeps its wal2json anchor. The publication's comment records the
@@ -139,7 +140,7 @@ func (in *inspector) checkSlot(ctx context.Context) {
 	default:
 		return
 	}
-	in.add(inspection.Finding{Reason: ReasonSlotLost, NeedsAction: true, NextStep: inspection.NewCopyStep, Detail: fmt.Sprintf(
+	in.add(concern.Concern{Reason: ReasonSlotLost, NeedsAction: true, NextStep: inspection.NewCopyStep, Detail: fmt.Sprintf(
 		"in the %s, replication slot %s %s, so the changefeed's dispatchers cannot start again", in.loc.describe(), in.Slot, how)})
 }
 
@@ -155,19 +156,19 @@ func (in *inspector) checkRetention() {
 	}
 	switch {
 	case r.WALStatus == "unreserved":
-		in.add(inspection.Finding{
+		in.add(concern.Concern{
 			Reason: inspection.ReasonSlotAtRisk, NeedsAction: true,
 			Detail:   retains + ". That exceeds max_slot_wal_keep_size, so the next checkpoint invalidates the slot",
 			NextStep: "Raise max_slot_wal_keep_size at the source at once. " + catchUp + ".",
 		})
 	case r.SafeBytes != nil && *r.SafeBytes < r.RetainedBytes:
-		in.add(inspection.Finding{
+		in.add(concern.Concern{
 			Reason:   inspection.ReasonSlotAtRisk,
 			Detail:   fmt.Sprintf("%s, and invalidates the slot after another %d MiB", retains, *r.SafeBytes>>20),
 			NextStep: catchUp + ", or raise max_slot_wal_keep_size at the source.",
 		})
 	case r.SafeBytes == nil && r.WALStatus == "extended":
-		in.add(inspection.Finding{
+		in.add(concern.Concern{
 			Reason:   inspection.ReasonWALRetained,
 			Detail:   retains + ". That exceeds max_wal_size, and no limit keeps the WAL from filling the disk",
 			NextStep: release + " Set max_slot_wal_keep_size to protect the source.",
@@ -184,7 +185,7 @@ func (in *inspector) checkTriggers(ctx context.Context, plugin string) error {
 	if !rejected {
 		return err
 	}
-	in.add(inspection.Finding{
+	in.add(concern.Concern{
 		Reason: stop.Reason, NeedsAction: true, Detail: preflight.FromStop(stop).Detail,
 		NextStep: "Install the event triggers again as an administrator.",
 		Command:  "weir source install " + shellword.Quote(in.Source),
@@ -203,7 +204,7 @@ func (in *inspector) checkRelease(ctx context.Context) error {
 		// Starting a stream does this too, but a paused changefeed starts none.
 		return recoverChanges(ctx, in.conn)
 	}
-	in.add(inspection.Finding{
+	in.add(concern.Concern{
 		Reason: ReasonInstallOutdated,
 		Detail: in.loc.describe() + " has the event triggers of an earlier release, so the next schema change will stop the " +
 			"changefeed. They can also make the application's DDL fail",
@@ -217,7 +218,7 @@ func (in *inspector) checkPublication(ctx context.Context) error {
 	note, err := in.loc.checkPublication(ctx, in.conn, in.Slot)
 	stop, rejected := errors.AsType[*dispatcher.StopError](err)
 	if rejected {
-		in.add(inspection.Finding{Reason: stop.Reason, NeedsAction: true, Detail: preflight.FromStop(stop).Detail, NextStep: inspection.NewCopyStep})
+		in.add(concern.Concern{Reason: stop.Reason, NeedsAction: true, Detail: preflight.FromStop(stop).Detail, NextStep: inspection.NewCopyStep})
 	}
 	switch {
 	case rejected && stop.Reason == ReasonPublicationLost:
@@ -285,7 +286,7 @@ func (in *inspector) checkMembers(ctx context.Context) error {
 func (in *inspector) reportMembers(restricted, removed []fsm.TableRef) {
 	publication := "in the " + in.loc.describe() + ", publication " + in.Slot
 	if len(restricted) > 0 {
-		in.add(inspection.Finding{
+		in.add(concern.Concern{
 			Reason: inspection.ReasonPublicationAltered, NeedsAction: true,
 			Detail: publication + " has a row filter, a column list or publish_via_partition_root for " + someTables(restricted) +
 				", so changes are missing at the sink",
@@ -294,7 +295,7 @@ func (in *inspector) reportMembers(restricted, removed []fsm.TableRef) {
 		})
 	}
 	if len(removed) > 0 {
-		in.add(inspection.Finding{
+		in.add(concern.Concern{
 			Reason: inspection.ReasonPublicationAltered, NeedsAction: true,
 			Detail:   publication + " no longer has " + someTables(removed) + ", so changes are missing at the sink",
 			NextStep: fmt.Sprintf("For each table, run ALTER PUBLICATION %s ADD TABLE ONLY. Weir then copies the table again.", in.Slot),

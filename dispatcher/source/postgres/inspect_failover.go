@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/dispatcher/changefeed/inspection"
+	"github.com/weir-project/weir/internal/base/concern"
 )
 
 // enableFailover turns the anchor into a failover slot, if an earlier release has created it or the changefeed has migrated to
@@ -29,7 +29,7 @@ func (in *inspector) enableFailover(ctx context.Context) error {
 		_, err = querySimple(ctx, conn, "ALTER_REPLICATION_SLOT "+quote(in.Slot)+" (FAILOVER true)")
 	}
 	if err != nil { // failing the inspection would hide its other findings
-		in.add(inspection.Finding{
+		in.add(concern.Concern{
 			Reason: dispatcher.ReasonSource, Detail: fmt.Sprintf("replication slot %s cannot be made a failover slot: %v", in.Slot, err),
 			NextStep: "Check that the agents can open a replication connection to the source. Until then, a failover of the source needs a new copy.",
 		})
@@ -47,7 +47,7 @@ func (in *inspector) checkReaders(ctx context.Context) error {
 	rows, err := queryParams(ctx, in.conn,
 		"SELECT FROM pg_replication_slots WHERE database = current_database() AND temporary AND starts_with(slot_name, 'weir_')")
 	if err == nil && len(rows) == 0 {
-		in.add(inspection.Finding{
+		in.add(concern.Concern{
 			Reason: dispatcher.ReasonSourceStalled, NeedsAction: true,
 			Detail:   fmt.Sprintf("%s is on timeline %d, and no dispatcher is reading from it", in.loc.describe(), server.timeline),
 			NextStep: "If a former primary is still running, shut it down.",

@@ -89,3 +89,24 @@ func StartsWithCopy(start *weirv1.Position) bool {
 	at, _ := nodewire.ToPosition(start)
 	return at.Stage == fsm.StageNone && at.TS > 0
 }
+
+// CheckUnchanged rejects a stale request before an agent acts on it.
+func CheckUnchanged(view *fsm.View, req Request) fsm.Verdict {
+	_, isRetry := view.Request(fsm.RequestID(req.GetHeader().GetRequestId()))
+	seenIndex := req.GetHeader().GetSeenIndex()
+	if seenIndex == 0 || isRetry {
+		return fsm.Verdict{Reason: fsm.Accepted}
+	}
+	switch r := req.(type) {
+	case *weirv1.CopyTablesRequest: // it has no command, and concerns the same objects as this one
+		return view.CheckUnchanged(dropTables(&weirv1.DropTablesRequest{Changefeed: r.GetChangefeed(), Tables: r.GetTables()}), seenIndex)
+	case *weirv1.CreateChangefeedRequest, *weirv1.AdmitOperatorRequest: // an agent only reads, and Apply checks the result
+		return fsm.Verdict{Reason: fsm.Accepted}
+	case *weirv1.AddTablesRequest:
+		return view.CheckUnchanged(&fsm.AddTables{Changefeed: r.GetChangefeed()}, seenIndex)
+	case *weirv1.ResumeChangefeedRequest:
+		return view.CheckUnchanged(&fsm.ResumeChangefeed{Name: r.GetName()}, seenIndex)
+	default:
+		return view.CheckUnchanged(nil, seenIndex)
+	}
+}

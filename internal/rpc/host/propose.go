@@ -22,6 +22,7 @@ func (h *Host) Proposal(header *weirv1.RequestHeader, id string, command fsm.Com
 		by = strings.ToValidUTF8(by[:maxBy], "") // half a character would break every response that shows it
 	}
 	p := fsm.Proposal{Request: fsm.RequestID(id), RequestTimeMS: header.GetRequestTimeMs(), WallMS: h.Wall(), By: by, Command: command}
+	p.SeenIndex = header.GetSeenIndex()
 	if header.GetFingerprint() == "" {
 		return p
 	}
@@ -69,6 +70,9 @@ func (h *Host) ProposeAll(ctx context.Context, proposals ...fsm.Proposal) ([]fsm
 	if err := h.checkDestinations(proposals); err != nil {
 		return nil, err
 	}
+	if err := h.encodeSeenIndexes(proposals); err != nil {
+		return nil, err
+	}
 	var decided []fsm.Verdict
 	for {
 		stamped := h.stamped(proposals)
@@ -91,6 +95,30 @@ func (h *Host) ProposeAll(ctx context.Context, proposals ...fsm.Proposal) ([]fsm
 			return nil, apierror.Partial(&apierror.Error{Kind: apierror.Overloaded, Err: err}, len(decided))
 		}
 	}
+}
+
+// encodeSeenIndexes gives the proposals that name a state the feature level that can carry it. Below that level it checks them here, which
+// misses only a change that is being committed at the same moment.
+func (h *Host) encodeSeenIndexes(proposals []fsm.Proposal) error {
+	for i := range proposals {
+		p := &proposals[i]
+		if p.SeenIndex == 0 {
+			continue
+		}
+		view, err := h.LocalView()
+		if err != nil {
+			return err
+		}
+		if view.RequireLevel(fsm.Level9).OK() {
+			p.Level = fsm.Level9
+			continue
+		}
+		if v := h.DryRun(view, *p); v.Reason == fsm.StateChanged {
+			return h.Rejection(v)
+		}
+		p.SeenIndex = 0
+	}
+	return nil
 }
 
 // belowWindow reports whether the deduplication window has moved past a timestamp.

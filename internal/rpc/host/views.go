@@ -90,8 +90,14 @@ func (h *Host) Fork(view *fsm.View) *fsm.State {
 
 // DryRun returns the verdict that a proposal would get as the entry after the view.
 func (h *Host) DryRun(view *fsm.View, p fsm.Proposal) fsm.Verdict {
+	v, _ := h.Preview(view, p)
+	return v
+}
+
+// Preview is [Host.DryRun], and also returns what the proposal would change.
+func (h *Host) Preview(view *fsm.View, p fsm.Proposal) (fsm.Verdict, fsm.Diff) {
 	stamp(&p, view.RequestTimeMS())
 	h.forking.Lock()
 	defer h.forking.Unlock()
-	return view.DryRun(p)
+	return view.Preview(p)
 }

@@ -10,31 +10,38 @@ import { actionButton, choice, group, textField } from "./dialog.js";
 import { AGENT_TIMEOUT_SECONDS, mutation } from "./request.js";
 
 /** @param {api.Changefeed} changefeed */
-export function pauseOrResume({ name, status, health }) {
+export function pauseOrResume(changefeed) {
+  const { name, status, statusBy, health } = changefeed;
   if (status === "CHANGEFEED_STATUS_RUNNING") {
     const effect = "Every dispatcher stops at its checkpoint. A PostgreSQL source retains WAL until the changefeed is resumed.";
     const plan = () => ({ effect, mutation: mutation("pauseChangefeed", { name }) });
-    return actionButton({ verb: "Pause", title: `Pause changefeed ${name}`, plan });
+    return actionButton({ subject: changefeed, verb: "Pause", title: `Pause changefeed ${name}`, plan });
   }
   if (status !== "CHANGEFEED_STATUS_PAUSED" && status !== "CHANGEFEED_STATUS_FAILED") return undefined;
-  return health?.concerns.some(needsRecopy) ? resumeWithRecopy(name) : resume(name);
+  const context = status === "CHANGEFEED_STATUS_PAUSED" && statusBy && `Paused by ${statusBy}`;
+  return health?.concerns.some(needsRecopy) ? resumeWithRecopy(changefeed, name) : resume(changefeed, name, context);
 }
 
 /** @param {api.Concern} concern After such a problem, as after the loss of the slot, a plain resume would only fail again. */
 export const needsRecopy = ({ command }) => /\bweir changefeed resume .+ --recopy$/s.test(command);
 
-/** @param {string} name */
-export function resumeWithRecopy(name) {
+/**
+ * @param {object} subject
+ * @param {string} name
+ */
+export function resumeWithRecopy(subject, name) {
   const plan = () => ({
     effect: "The changefeed gets a new replication slot, and copies all its tables again.",
     mutation: mutation("resumeChangefeed", { name, recopy: true }, AGENT_TIMEOUT_SECONDS),
   });
-  return actionButton({ verb: "Recopy and resume", title: `Recopy changefeed ${name}`, plan });
+  return actionButton({ subject, verb: "Recopy and resume", title: `Recopy changefeed ${name}`, plan });
 }
 
 /** @param {api.Changefeed} changefeed */
-export function setLagThreshold({ name, lagThresholdMs }) {
+export function setLagThreshold(changefeed) {
+  const { name, lagThresholdMs } = changefeed;
   return actionButton({
+    subject: changefeed,
     verb: "Set lag threshold",
     title: `Set the lag threshold of ${name}`,
     context: `It is ${duration(lagThresholdMs)} now.`,
@@ -51,10 +58,12 @@ export function setLagThreshold({ name, lagThresholdMs }) {
 }
 
 /** @param {api.Changefeed} changefeed */
-export function removeChangefeed({ name }) {
+export function removeChangefeed(changefeed) {
+  const { name } = changefeed;
   const effect = "Replication ends, and any replication slot is dropped. The sink keeps its tables. This cannot be undone.";
   return actionButton(
     {
+      subject: changefeed,
       verb: "Remove",
       title: `Remove changefeed ${name}`,
       fields: () => textField("typed", "Name of the changefeed"),
@@ -66,26 +75,31 @@ export function removeChangefeed({ name }) {
   );
 }
 
-/** @param {string} name */
-export function resume(name) {
+/**
+ * @param {object} subject
+ * @param {string} name
+ * @param {string | false} [context]
+ */
+export function resume(subject, name, context) {
   const plan = () => ({
     effect: "Every dispatcher restarts from its checkpoint.",
     mutation: mutation("resumeChangefeed", { name }),
   });
-  return actionButton({ verb: "Resume", title: `Resume changefeed ${name}`, plan });
+  return actionButton({ subject, verb: "Resume", title: `Resume changefeed ${name}`, context, plan });
 }
 
 /**
+ * @param {object} subject
  * @param {string} changefeed
  * @param {api.TableRef} table
  */
-export function recopy(changefeed, { schema, name }) {
+export function recopy(subject, changefeed, { schema, name }) {
   const label = qualified({ schema, name });
   return actionButton(
     {
+      subject,
       verb: "Recopy",
-      title: `Recopy table ${label}`,
-      context: `Changefeed ${changefeed}`,
+      title: `Recopy table ${label} of changefeed ${changefeed}`,
       fields: () =>
         group("Rows at the sink", [
           choice({ name: "rows", value: "replace" }, "Replace", "delete them first"),
@@ -130,9 +144,11 @@ const DECISIONS = [
 ];
 
 /** @param {api.Barrier} barrier */
-export function decide({ changefeed, run, at, permission, spec }) {
+export function decide(barrier) {
+  const { changefeed, run, at, permission, spec } = barrier;
   const allowed = DECISIONS.filter(({ decision }) => decision !== "BARRIER_DECISION_SKIP" || at?.stage !== "STAGE_DDL");
   return actionButton({
+    subject: barrier,
     verb: "Decide",
     title: `Decide barrier ${position(at)}`,
     context: `Changefeed ${changefeed}, write permission ${permission}`,

@@ -1,5 +1,4 @@
-// Move, split and merge. The requests carry no expected epoch. The server checks that before admission, so a request that
-// loses a race would be rejected for its epoch, without naming the operator that won.
+// Move, split and merge, and cancel their operators.
 
 /** @import * as api from "#api" */
 /** @import { Action } from "./dialog.js" */
@@ -39,6 +38,7 @@ function move(d) {
       [nodeStatus(node), ` ${plural(node.placements, noun)}`],
     );
   return {
+    subject: d,
     verb: "Move",
     title: `Move ${noun} ${d.shard ? d.table : d.id}`,
     context: context(d),
@@ -65,6 +65,7 @@ function move(d) {
  */
 function split(d) {
   return {
+    subject: d,
     verb: "Split",
     title: `Split dispatcher ${d.id}`,
     context: context(d),
@@ -100,6 +101,7 @@ function merge(d) {
     return boxes.some(Boolean) ? group("Merge with", boxes) : note("The table has no other span.");
   };
   return {
+    subject: d,
     verb: "Merge",
     title: `Merge dispatcher ${d.id}`,
     context: context(d),
@@ -125,8 +127,10 @@ export function dispatcherActions(d) {
 }
 
 /** @param {api.Operator} operator */
-export function cancelOperator({ id, idText, kind }) {
+export function cancelOperator(operator) {
+  const { id, idText, kind } = operator;
   return actionButton({
+    subject: operator,
     verb: "Cancel operator",
     title: `Cancel ${word(kind)} ${idText}`,
     plan: () => ({

@@ -1,72 +1,83 @@
-// Pause and resume a group, and park and resume its shards. Each request carries the log index of the state that the page showed
-// when its dialog opened, so that it cannot undo what another user has done since.
+// Pause and resume a group, park and resume its shards, and cancel its barrier.
 
 /** @import * as api from "#api" */
 
 import { actionButton } from "./dialog.js";
 import { mutation } from "./request.js";
 
-/**
- * @param {api.Group} group
- * @param {string | undefined} seenIndex
- */
-export function groupActions({ name, status }, seenIndex) {
-  const pause = () => ({
+/** @param {api.Group} group */
+export function groupActions(group) {
+  const { name, status } = group;
+  const plan = () => ({
     effect: "Every shard stops. The workers keep running, and own nothing until the group is resumed.",
-    mutation: mutation("pauseGroup", { name, seenIndex }),
+    mutation: mutation("pauseGroup", { name }),
   });
   return [
-    status === "GROUP_STATUS_RUNNING" && actionButton({ verb: "Pause", title: `Pause group ${name}`, plan: pause }),
-    status === "GROUP_STATUS_PAUSED" && resumeGroup(name, seenIndex),
+    status === "GROUP_STATUS_RUNNING" && actionButton({ subject: group, verb: "Pause", title: `Pause group ${name}`, plan }),
+    status === "GROUP_STATUS_PAUSED" && resumeGroup(group, name),
   ];
 }
 
 /**
+ * @param {object} subject
  * @param {string} name
- * @param {string | undefined} seenIndex
  */
-export function resumeGroup(name, seenIndex) {
+export function resumeGroup(subject, name) {
   const plan = () => ({
     effect: "The group's shards are placed again, with new tokens. Parked shards stay parked.",
-    mutation: mutation("resumeGroup", { name, seenIndex }),
+    mutation: mutation("resumeGroup", { name }),
   });
-  return actionButton({ verb: "Resume", title: `Resume group ${name}`, plan });
+  return actionButton({ subject, verb: "Resume", title: `Resume group ${name}`, plan });
 }
 
 /**
+ * @param {object} subject
  * @param {string} name
- * @param {string | undefined} seenIndex
  */
-export function resumeFailedShards(name, seenIndex) {
+export function resumeFailedShards(subject, name) {
   const plan = () => ({
     effect: "Every shard that an error has parked or isolated is placed again. Shards that a user has parked stay parked.",
-    mutation: mutation("resumeGroup", { name, failed: true, seenIndex }),
+    mutation: mutation("resumeGroup", { name, failed: true }),
   });
-  return actionButton({ verb: "Resume failed shards", title: `Resume the failed shards of group ${name}`, plan });
+  return actionButton({ subject, verb: "Resume failed shards", title: `Resume the failed shards of group ${name}`, plan });
 }
 
 /**
+ * @param {object} subject
  * @param {string} group
  * @param {string} shard
- * @param {string | undefined} seenIndex
  */
-export function resumeShard(group, shard, seenIndex) {
+export function resumeShard(subject, group, shard) {
   const plan = () => ({
     effect: `Shard ${shard} is placed again with a new token, unless its group is paused. No other shard changes.`,
-    mutation: mutation("resumeGroup", { name: group, shards: [shard], seenIndex }),
+    mutation: mutation("resumeGroup", { name: group, shards: [shard] }),
   });
-  return actionButton({ verb: "Resume", title: `Resume shard ${shard}`, context: `Group ${group}`, plan });
+  return actionButton({ subject, verb: "Resume", title: `Resume shard ${shard} of group ${group}`, plan });
 }
 
 /**
+ * @param {api.Shard} shard
  * @param {string} group
- * @param {string} shard
- * @param {string | undefined} seenIndex
  */
-export function parkShard(group, shard, seenIndex) {
+export function parkShard(shard, group) {
+  const { name } = shard;
   const plan = () => ({
-    effect: `Shard ${shard} stops, and has no owner until you resume it. Ending a pause of its group does not resume it.`,
-    mutation: mutation("changeShards", { group, park: [shard], seenIndex }),
+    effect: `Shard ${name} stops, and has no owner until you resume it. Ending a pause of its group does not resume it.`,
+    mutation: mutation("changeShards", { group, park: [name] }),
   });
-  return actionButton({ verb: "Park", title: `Park shard ${shard}`, context: `Group ${group}`, plan });
+  return actionButton({ subject: shard, verb: "Park", title: `Park shard ${name} of group ${group}`, plan });
+}
+
+/** @param {api.GroupBarrier} barrier An open one. */
+export function cancelBarrier(barrier) {
+  const { group, name, begun, checkpoint, canceling } = barrier;
+  const stop = checkpoint ? "" : " The shard that runs it is stopped first, and the others then continue.";
+  const plan = () => ({
+    effect: begun
+      ? `The action has begun, and may still commit.${stop}`
+      : "The shards continue, and the action does not run. Whoever waits for the barrier gets an error.",
+    mutation: mutation("cancelBarrier", { group, name, force: begun }),
+  });
+  const title = `Cancel barrier ${name} of group ${group}`;
+  return !canceling && actionButton({ subject: barrier, verb: "Cancel barrier", title, plan }, { class: begun && "critical" });
 }

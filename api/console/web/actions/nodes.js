@@ -11,7 +11,8 @@ import { mutation } from "./request.js";
 const workNoun = (name) => (groupOf(name) ? "shard" : "dispatcher");
 
 /** @param {api.Node} node */
-function drain({ name, group, placements }) {
+function drain(node) {
+  const { name, group, placements } = node;
   const takesOver = (/** @type {api.Node} */ other) =>
     other.name !== name && other.group === group && other.status === "NODE_STATUS_LIVE" && !other.drain;
   const effect = () =>
@@ -19,15 +20,22 @@ function drain({ name, group, placements }) {
       ? `No other ${nodeNoun(name)} can take over, so ${name} keeps its ${plural(placements, workNoun(name))}, and the drain waits until you start one.`
       : `The scheduler moves ${plural(placements, workNoun(name))} off ${name}, and places none there until the drain is cleared.`;
   return actionButton({
+    subject: node,
     verb: "Drain",
     title: `Drain ${nodeNoun(name)} ${name}`,
     plan: () => ({ effect: effect(), mutation: mutation("startDrain", { name }) }),
   });
 }
 
-/** @param {{ name: string }} node */
-export function clearDrain({ name }) {
+/**
+ * @param {object} subject
+ * @param {string} name
+ * @param {string} [by]
+ */
+export function clearDrain(subject, name, by) {
   return actionButton({
+    subject,
+    context: by && `Drained by ${by}`,
     verb: "Clear drain",
     title: `Clear the drain of ${nodeNoun(name)} ${name}`,
     plan: () => ({
@@ -38,8 +46,10 @@ export function clearDrain({ name }) {
 }
 
 /** @param {api.Node} node */
-function fence({ name, incarnation, incarnationText, leaseMs, placements }) {
+function fence(node) {
+  const { name, incarnation, incarnationText, leaseMs, placements } = node;
   return actionButton({
+    subject: node,
     verb: "Fence",
     title: `Fence ${nodeNoun(name)} ${name}`,
     context: groupOf(name) ? `Group ${groupOf(name)}` : `Incarnation ${incarnationText}`,
@@ -52,4 +62,7 @@ function fence({ name, incarnation, incarnationText, leaseMs, placements }) {
 }
 
 /** @param {api.Node} node */
-export const nodeActions = (node) => [node.drain ? clearDrain(node) : drain(node), !hasEnded(node) && fence(node)];
+export const nodeActions = (node) => [
+  node.drain ? clearDrain(node, node.name, node.drain.by) : drain(node),
+  !hasEnded(node) && fence(node),
+];

@@ -28,7 +28,7 @@ const operatorOf = (opId) => query("Operators/GetOperator", { opId }).data?.oper
  */
 function winnerOf({ reason, facts: { operator, dispatcher } }) {
   if (reason === "OPERATOR_EXISTS" && operator) return operatorOf(operator);
-  if (!dispatcher || !["NOT_OWNER", "ALREADY_OWNED", "UNKNOWN_DISPATCHER"].includes(reason)) return undefined;
+  if (!dispatcher || !["NOT_OWNER", "ALREADY_OWNED", "UNKNOWN_DISPATCHER", "STATE_CHANGED"].includes(reason)) return undefined;
   return query("Operators/ListOperators", { state: "OPERATOR_STATE_FINISHED", dispatcher, pageSize: 1 }, Infinity).data
     ?.operators[0];
 }
@@ -56,7 +56,7 @@ function failure(error) {
  * @param {Request} request
  * @param {string} effect
  */
-export function outcome({ state, error, result, checkedAt, uncertain }, effect) {
+export function outcome({ state, error, result, checkedAt, uncertain, alsoEnds }, effect) {
   const denied = error?.reason === "PERMISSION_DENIED" && "Permission denied";
   switch (state) {
     case "checking":
@@ -66,6 +66,7 @@ export function outcome({ state, error, result, checkedAt, uncertain }, effect) 
         "",
         "Dry run: would be accepted",
         h("p", {}, effect),
+        alsoEnds.length > 0 && h("p", { class: "warning" }, "It also ends ", h("bdi", {}, alsoEnds.join(" and ")), "."),
         h("p", { class: "muted" }, `Checked at entry ${checkedAt}.`),
       );
     case "blocked":

@@ -3,7 +3,7 @@
 /** @import * as api from "#api" */
 /**
  * @typedef {object} Mutation
- * @property {api.Input<api.DryRunRequest>} dryRun
+ * @property {(seenIndex: string) => api.Input<api.DryRunRequest>} dryRun
  * @property {number} [timeoutSeconds]
  * @property {(header: api.Input<api.RequestHeader>) => Promise<Applied>} send
  */
@@ -13,7 +13,7 @@ import { ApiError, asApiError, call } from "../data/client.js";
 import { invalidate, sleep } from "../lib/frame.js";
 
 /** The methods that the console calls, by their field in DryRunRequest. */
-const METHODS = /** @type {const} */ ({
+export const METHODS = /** @type {const} */ ({
   admitOperator: "Operators/AdmitOperator",
   cancelOperator: "Operators/CancelOperator",
   startDrain: "Nodes/StartDrain",
@@ -30,6 +30,7 @@ const METHODS = /** @type {const} */ ({
   changeShards: "Groups/ChangeShards",
   pauseGroup: "Groups/PauseGroup",
   resumeGroup: "Groups/ResumeGroup",
+  cancelBarrier: "Groups/CancelBarrier",
   copyTables: "Tables/CopyTables",
   decideBarrier: "Barriers/DecideBarrier",
 });
@@ -52,7 +53,11 @@ const DEBOUNCE_MS = 200;
 export function mutation(kind, request, timeoutSeconds) {
   /** @type {(typeof METHODS)[keyof typeof METHODS]} */
   const method = METHODS[kind];
-  return { dryRun: { [kind]: request }, timeoutSeconds, send: (header) => call(method, { ...request, header }, timeoutSeconds) };
+  return {
+    dryRun: (seenIndex) => ({ [kind]: { ...request, header: { seenIndex } } }),
+    timeoutSeconds,
+    send: (header) => call(method, { ...request, header }, timeoutSeconds),
+  };
 }
 
 /**
@@ -81,15 +86,21 @@ export class Request {
   result;
   /** The log index that the dry run saw. */
   checkedAt = "";
+  /** @type {string[]} What else the dry run has ended. */
+  alsoEnds = [];
   /** An attempt may have been applied. */
   uncertain = false;
   /** Every attempt carries this header, so the request is applied at most once. With TLS, the certificate replaces `by`. */
-  header = { requestId: crypto.randomUUID(), requestTimeMs: "0", by: "console" };
+  header = { requestId: crypto.randomUUID(), requestTimeMs: "0", by: "console", seenIndex: "0" };
   #mutation;
   #timer;
 
-  /** @param {Mutation} mutation */
-  constructor(mutation) {
+  /**
+   * @param {Mutation} mutation
+   * @param {string} seenIndex
+   */
+  constructor(mutation, seenIndex) {
+    this.header.seenIndex = seenIndex;
     this.#mutation = mutation;
     this.#timer = setTimeout(() => this.#check(), DEBOUNCE_MS);
   }
@@ -101,7 +112,9 @@ export class Request {
 
   async #check() {
     try {
-      const { header, atIndex, verdict } = await call("Explain/DryRun", this.#mutation.dryRun, this.#mutation.timeoutSeconds);
+      const { dryRun, timeoutSeconds } = this.#mutation;
+      const { header, atIndex, verdict, alsoEnds } = await call("Explain/DryRun", dryRun(this.header.seenIndex), timeoutSeconds);
+      this.alsoEnds = alsoEnds;
       this.checkedAt = atIndex;
       this.header.requestTimeMs = header?.logTimeMs ?? "0";
       if (!verdict?.accepted)

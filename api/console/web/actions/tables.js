@@ -54,17 +54,17 @@ export const startOf = (source, selected = "copy") =>
  * @param {api.Changefeed} changefeed
  * @param {api.Table[]} existing
  */
-export function addTables({ name, source }, existing) {
-  /** @type {TablePicker | undefined} */
-  let picker;
+export function addTables(changefeed, existing) {
+  const { name, source } = changefeed;
   return actionButton({
+    subject: changefeed,
     verb: "Add tables",
     title: `Add tables to changefeed ${name}`,
-    fields: () => {
-      picker ??= new TablePicker(source, existing);
-      return [picker.view(), readsPostgres({ source }) && startChoices()];
+    fields: (form) => {
+      form.picker ??= new TablePicker(source, existing);
+      return [form.picker.view(), readsPostgres({ source }) && startChoices()];
     },
-    plan: ({ start }) => {
+    plan: ({ start }, { picker }) => {
       const tables = picker?.chosen ?? [];
       if (tables.length === 0) return "Choose at least one table.";
       const { effect, options } = startOf(source, start);
@@ -81,14 +81,15 @@ export function addTables({ name, source }, existing) {
 }
 
 /** @param {api.Table} table */
-export function dropTable({ changefeed, schema, name }) {
+export function dropTable(table) {
+  const { changefeed, schema, name } = table;
   const label = qualified({ schema, name });
   const plan = () => ({
     effect: "The table is no longer replicated. The source and the sink keep their rows.",
     mutation: mutation("dropTables", { changefeed, tables: [{ schema, name }] }),
   });
   return actionButton(
-    { verb: "Remove", title: `Remove ${label} from changefeed ${changefeed}`, plan },
+    { subject: table, verb: "Remove", title: `Remove ${label} from changefeed ${changefeed}`, plan },
     { "aria-label": `Remove ${label}…` },
   );
 }

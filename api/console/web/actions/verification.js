@@ -21,8 +21,9 @@ export const verifications = new Map();
 /**
  * Repeats the request until the verification ends, on whichever page the user is: the leader cancels one that nobody polls.
  * @param {{ name: string, repair: boolean, tables: string[] }} request
+ * @param {string} seenIndex
  */
-async function follow(request) {
+async function follow(request, seenIndex) {
   const id = crypto.randomUUID();
   /** @type {Run} */
   const run = { running: true, cancel: false, startedAt: Date.now() };
@@ -30,7 +31,8 @@ async function follow(request) {
   while (run.running) {
     const { cancel } = run;
     try {
-      run.data = await call("Verifications/VerifyChangefeed", { ...request, id, cancel, waitMs: POLL_MS });
+      const first = run.data || cancel ? {} : { seenIndex };
+      run.data = await call("Verifications/VerifyChangefeed", { ...request, ...first, id, cancel, waitMs: POLL_MS });
       run.error = undefined;
     } catch (error) {
       run.error = asApiError(error);
@@ -43,30 +45,33 @@ async function follow(request) {
 }
 
 /**
+ * @param {object} subject
  * @param {string} name
  * @param {boolean} repair
  * @param {api.TableRef} [table] By default, all tables.
  */
-export function verify(name, repair, table) {
+export function verify(subject, name, repair, table) {
   const verb = repair ? "Repair" : "Verify";
   const writes = repair
     ? "Rows that differ are overwritten or deleted at the sink, or their table is copied again."
     : "No row is changed.";
   const effect = `An agent compares every row at the source and the sink, which loads both. ${writes} Keep this tab open until it ends.`;
-  const start = () => {
-    follow({ name, repair, tables: table ? [qualified(table)] : [] });
+  const start = (/** @type {string} */ seenIndex) => {
+    follow({ name, repair, tables: table ? [qualified(table)] : [] }, seenIndex);
     if (route().page !== "changefeed") location.hash = href("changefeed", { name });
   };
   const title = `${verb} ${table ? qualified(table) : "all tables"}`;
   return actionButton(
-    { verb, title, context: `Changefeed ${name}`, plan: () => ({ effect, start }) },
+    { subject, verb, title, context: `Changefeed ${name}`, plan: () => ({ effect, start }) },
     { disabled: verifications.get(name)?.running },
   );
 }
 
-/** @param {string} name */
-export function scheduleVerification(name) {
+/** @param {api.Changefeed} changefeed */
+export function scheduleVerification(changefeed) {
+  const { name } = changefeed;
   return actionButton({
+    subject: changefeed,
     verb: "Schedule",
     title: `Verify changefeed ${name} regularly`,
     fields: () => textField("every", "Pause between verifications"),

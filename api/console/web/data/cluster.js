@@ -7,6 +7,7 @@
 import { compareNames } from "../lib/format.js";
 import { cached } from "./cache.js";
 import { asApiError, call } from "./client.js";
+import { noteSeen } from "./seen.js";
 
 /** @type {api.Input<api.ReadOptions>} */
 export const STALE = { consistency: "CONSISTENCY_STALE" };
@@ -24,10 +25,10 @@ let inContact = true;
  * @param {api.Methods[M]["request"]} request
  */
 export async function read(method, request) {
-  const stale = () => call(method, { ...request, read: STALE });
+  const stale = async () => noteSeen(await call(method, { ...request, read: STALE }));
   if (!inContact) return stale();
   try {
-    return await call(method, request, READ_TIMEOUT_SECONDS);
+    return noteSeen(await call(method, request, READ_TIMEOUT_SECONDS));
   } catch (error) {
     const { reason, final } = asApiError(error);
     if (final || !reason) throw error;
@@ -57,15 +58,12 @@ export function queryAll(method, request, rowsOf) {
     /** @type {T[]} */
     const rows = [];
     let pageToken = "";
-    /** @type {string | undefined} The log index of the first page. No row is older. */
-    let index;
     do {
       const page = await read(method, { ...request, pageSize: 5000, pageToken });
       rows.push(...rowsOf(page));
-      index ??= page.header?.index;
       pageToken = page.nextPageToken;
     } while (pageToken && rows.length < MAX_ROWS);
-    return { rows, index, truncated: pageToken !== "" };
+    return { rows, truncated: pageToken !== "" };
   };
   const identity = ["all", method, request];
   const known = cached(identity, load, Infinity).data?.rows.length ?? 0;

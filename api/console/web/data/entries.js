@@ -4,7 +4,7 @@
 /** @typedef {{ filter?: api.Input<api.ChangeFilter>, from?: number, to?: number, limit: number, afterWatch?: boolean }} Scope */
 
 import { cached } from "./cache.js";
-import { asApiError, call } from "./client.js";
+import { ApiError, asApiError, call } from "./client.js";
 import { STALE } from "./cluster.js";
 import { live } from "./live.js";
 
@@ -63,7 +63,12 @@ export function recentEntries(scope) {
  * @param {string} index
  */
 export function entryAt(index) {
-  const load = async () => ({ entry: (await listEntries({ fromIndex: index, toIndex: index, periodic: true }, 1)).entries[0] });
+  const load = async () => {
+    const { entries, index: newest } = await listEntries({ fromIndex: index, toIndex: index, periodic: true }, 1);
+    if (!entries[0] && Number(index) > newest)
+      throw new ApiError(`the log has no entry ${index}: it ends at entry ${newest}`, "INDEX_NOT_YET");
+    return { entry: entries[0] };
+  };
   return cached(["entry", index], load, Infinity);
 }
 

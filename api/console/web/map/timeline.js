@@ -8,7 +8,7 @@ import { entryAt, indexAt, listEntries, proposedAt, recentEntries, timeFrom } fr
 import { live } from "../data/live.js";
 import { h, inputValue } from "../lib/dom.js";
 import { invalidate, sleep } from "../lib/frame.js";
-import { href, route, setParams } from "../lib/route.js";
+import { href, hrefWith, route, setParams } from "../lib/route.js";
 import { moment } from "../lib/time.js";
 import { summarize } from "../ui/changes.js";
 import { link } from "../ui/links.js";
@@ -68,7 +68,7 @@ async function goTo(unixMs, min, max) {
     } else {
       const index = await indexAt(unixMs, min, max);
       problem = "";
-      if (location.hash === address) show(String(index));
+      if (location.hash === address) location.hash = hrefWith({ at: String(index) }); // so that Back undoes it
     }
   } catch (error) {
     problem = `Cannot search the log: ${/** @type {Error} */ (error).message}`;

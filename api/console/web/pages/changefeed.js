@@ -6,15 +6,16 @@
 import { pauseOrResume, removeChangefeed, setLagThreshold } from "../actions/changefeeds.js";
 import { query } from "../data/cluster.js";
 import { h } from "../lib/dom.js";
-import { bytes, clockTime, count, duration, labels, nonzero, position, word } from "../lib/format.js";
+import { againstLimit, bytes, clockTime, count, labels, nonzero, position, word } from "../lib/format.js";
 import { href } from "../lib/route.js";
+import { barrierTable } from "../ui/barriers.js";
 import { charts } from "../ui/chart.js";
 import { concernCards } from "../ui/concerns.js";
 import { recentEvents } from "../ui/events.js";
-import { barrierLink, entryLink, link } from "../ui/links.js";
+import { entryLink, link } from "../ui/links.js";
 import { currentRange } from "../ui/range.js";
-import { barrierKind, barrierState, changefeedState, lag, readsPostgres, retainedWal, throughput } from "../ui/status.js";
-import { badge, buttonLink, facts, halves, loaded, note, pageHeader, section, table, tiles, toned } from "../ui/widgets.js";
+import { changefeedState, lag, readsPostgres, retainedWal, throughput } from "../ui/status.js";
+import { badge, buttonLink, facts, halves, loaded, note, pageHeader, section, tiles, toned } from "../ui/widgets.js";
 import { flow, tableRemarks } from "./changefeeds.js";
 import { tableSection } from "./tables.js";
 import { lastVerification, ownVerification } from "./verification.js";
@@ -61,9 +62,11 @@ function state({ status, statusAt, statusBy, dispatchers, absent, watermark, hol
 
 /** @param {api.Changefeed} changefeed */
 function figures(changefeed) {
-  const { lagThresholdMs, tables } = changefeed;
+  const { lagThresholdMs, tables, health } = changefeed;
+  const [lagText, threshold] = againstLimit(health?.lagMs ?? -1, lagThresholdMs);
+  const value = health?.lagging && Number(health.lagMs) >= 0 ? toned("critical", lagText) : lag(changefeed);
   return tiles([
-    { label: "Lag", value: lag(changefeed), detail: nonzero(lagThresholdMs) && `threshold ${duration(lagThresholdMs)}` },
+    { label: "Lag", value, detail: nonzero(lagThresholdMs) && `threshold ${threshold}` },
     { label: "Throughput", value: throughput(changefeed), detail: "rows per second" },
     {
       label: "Retained WAL",
@@ -76,18 +79,10 @@ function figures(changefeed) {
 
 /** @param {string} changefeed */
 function barrierList(changefeed) {
-  const ended = query("Barriers/ListBarriers", { changefeed, ended: true, pageSize: 5 }, 2).data;
+  const ended = query("Barriers/ListBarriers", { changefeed, ended: true, pageSize: 12 }, 2).data;
   return loaded(query("Barriers/ListBarriers", { changefeed, pageSize: 50 }), ({ barriers, nextPageToken }) => [
-    table([...barriers, ...(ended?.barriers ?? [])], {
-      key: (barrier) => `${barrier.run} ${position(barrier.at)}`,
-      empty: "None is in progress or retained.",
-      columns: [
-        { label: "Position", cell: (barrier) => barrierLink(barrier) },
-        { label: "State", cell: barrierState },
-        { label: "Statement", wide: true, cell: (barrier) => h("code", {}, barrier.spec?.statement || barrierKind(barrier)) },
-      ],
-    }),
-    (nextPageToken || ended?.nextPageToken) && note("There are more. List them with weir barrier list."),
+    barrierTable([...barriers, ...(ended?.barriers ?? [])]),
+    nextPageToken && note("More are open. List them with weir barrier list."),
   ]);
 }
 
@@ -110,7 +105,7 @@ function content(changefeed) {
       [
         section("Source and sink", databases(changefeed)),
         readsPostgres(changefeed) && lastVerification(changefeed),
-        section("Schema changes and sync points", barrierList(name)),
+        section("Schema changes and sync points", barrierList(name), link(href("barriers", { changefeed: name }), "View all")),
         section("State", state(changefeed), link(href("log", { changefeed: name }), "Raft log")),
       ],
       [

@@ -130,7 +130,7 @@ function preflight() {
     toolbar(
       button("Run preflight check", run, { class: !passed && "primary", disabled: !name || !sink || tables.length === 0 }),
       actionButton(
-        { verb: "Create", title: `Create changefeed ${name}`, plan, next: href("changefeed", { name }) },
+        { subject: null, verb: "Create", title: `Create changefeed ${name}`, plan, next: href("changefeed", { name }) },
         { class: "primary", disabled: !passed },
       ),
     ),

@@ -10,7 +10,7 @@ import { href } from "../lib/route.js";
 import { moment } from "../lib/time.js";
 import { concernsAbout } from "../ui/concerns.js";
 import { entryList, explanation } from "../ui/history.js";
-import { entryLink, nodeLink, operatorLink, ownerLink, workLink } from "../ui/links.js";
+import { changefeedLink, commas, dispatcherLink, entryLink, nodeLink, operatorLink, ownerLink, workLink } from "../ui/links.js";
 import { copyProgress } from "../ui/status.js";
 import { advice, buttonLink, caption, columns, facts, loaded, note, pageHeader, section, table, toned } from "../ui/widgets.js";
 import { shardPage } from "./shard.js";
@@ -69,6 +69,22 @@ function formerOwners({ records }) {
   });
 }
 
+/** @param {string} id That of a dispatcher which no longer exists. */
+function fate(id) {
+  const request = /** @type {const} */ ({ state: "OPERATOR_STATE_FINISHED", dispatcher: id, pageSize: 1 });
+  const last = query("Operators/ListOperators", request, 10).data?.operators[0];
+  return [
+    note("This dispatcher no longer exists."),
+    last &&
+      facts({
+        Changefeed: !last.shard && changefeedLink(last.changefeed),
+        Table: last.table,
+        "Last operator": [word(last.kind), " ", operatorLink(last.id)],
+        Successors: last.made.length > 0 && commas(last.made.map((made) => dispatcherLink(made))),
+      }),
+  ];
+}
+
 /**
  * @param {Params} params
  * @returns {View}
@@ -87,7 +103,6 @@ export function dispatcherPage({ id = "" }) {
     summary: d && [capitalize(word(d.phase)), d.node && [" on ", nodeLink(d.node)], ". ", blocker],
     actions: d && [dispatcherActions(d), buttonLink(href("map", { dispatcher: id }), "Show on map")],
   });
-  const removed = note("This dispatcher no longer exists.");
   return {
     title,
     body: [
@@ -100,7 +115,7 @@ export function dispatcherPage({ id = "" }) {
         [
           section(
             "State",
-            loaded(history, ({ dispatcher }) => (dispatcher ? state(d ?? dispatcher) : removed)),
+            loaded(history, ({ dispatcher }) => (dispatcher ? state(d ?? dispatcher) : fate(id))),
           ),
           section("Former owners", loaded(history, formerOwners), "newest first"),
         ],

@@ -21,6 +21,7 @@ const KINDS = [
   ["resolved", "Resolved problems"],
   ["request", "Requests"],
   ["schema", "Schema changes"],
+  ["barrier", "Barriers of groups"],
   ["node", "Node changes"],
   ["leader", "Elections"],
 ];

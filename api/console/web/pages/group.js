@@ -3,15 +3,16 @@
 /** @import { Metric } from "../ui/chart.js" */
 /** @import { View } from "../ui/widgets.js" */
 
-import { groupActions, resumeShard } from "../actions/groups.js";
+import { cancelBarrier, groupActions, resumeShard } from "../actions/groups.js";
 import { leaderless, nodeList, query, shardList } from "../data/cluster.js";
 import { h } from "../lib/dom.js";
 import { againstLimit, count, duration, labels, nonzero, plural } from "../lib/format.js";
 import { href } from "../lib/route.js";
+import { groupBarrierTable, missingShards } from "../ui/barriers.js";
 import { charts, wasMeasured } from "../ui/chart.js";
 import { concernCards } from "../ui/concerns.js";
 import { recentEvents } from "../ui/events.js";
-import { link, ownerLink, shardLink } from "../ui/links.js";
+import { groupBarrierLink, link, ownerLink, shardLink } from "../ui/links.js";
 import { listing, urgency } from "../ui/listing.js";
 import { currentRange } from "../ui/range.js";
 import { failure, isParkedOnRequest, shardColumns, shardMap, shardState } from "../ui/shards.js";
@@ -32,7 +33,7 @@ import {
   toolbar,
 } from "../ui/widgets.js";
 
-const [SHOWN_WORKERS, SHOWN_FAILURES] = [50, 3];
+const [SHOWN_WORKERS, SHOWN_FAILURES, SHOWN_BARRIERS] = [50, 3, 5];
 
 /** @type {Metric[]} */
 const METRICS = [
@@ -92,7 +93,7 @@ function workers({ name, placement }) {
  * @param {(shard: api.Shard) => boolean} selects
  */
 function shardCards(title, group, selects) {
-  const { rows = [], index } = shardList(group).data ?? {};
+  const { rows = [] } = shardList(group).data ?? {};
   const selected = rows.filter(selects);
   const card = (/** @type {api.Shard} */ shard) =>
     h(
@@ -100,7 +101,7 @@ function shardCards(title, group, selects) {
       { key: shard.name },
       h("h3", {}, "Shard ", shardLink(group, shard.name)),
       failure(shard),
-      shard.parked && toolbar(resumeShard(group, shard.name, index)),
+      shard.parked && toolbar(resumeShard(shard, group, shard.name)),
     );
   const cards = selected.slice(0, SHOWN_FAILURES).map(card);
   const rest = selected.length - cards.length;
@@ -163,32 +164,38 @@ function watchers(group, range) {
   );
 }
 
-/**
- * Shows the open barrier, and the shards that it waits for.
- * @param {api.GroupBarrier} barrier
- */
-function openBarrier({ group, name, openMs, waitsFor, missing, shards: members, arrived }) {
-  const rest = members - arrived - missing.length;
-  const rows = table(missing, {
-    key: ({ shard }) => shard,
-    empty: "Every shard has arrived.",
-    columns: [
-      { label: "Not arrived", cell: ({ shard }) => shardLink(group, shard) },
-      { label: "Worker", cell: ({ node }) => ownerLink(node) },
-      { label: "Why", wide: true, cell: ({ detail }) => detail },
-    ],
-  });
-  return section("Barrier", [
-    h("p", {}, h("bdi", {}, name), ` has been open for ${duration(openMs)}, and waits for ${waitsFor}.`),
-    missing.length > 0 && rows,
-    missing.length > 0 && rest > 0 && note(`Shards with a problem come first. ${count(rest)} more have not arrived.`),
-  ]);
+/** @param {api.Group} group */
+function barriers({ name, barrier }) {
+  const ended =
+    query("Groups/ListGroupBarriers", { group: name }, 5).data?.barriers.filter(({ endedAt }) => nonzero(endedAt)) ?? [];
+  return [
+    barrier &&
+      section(
+        "Barrier",
+        [
+          h(
+            "p",
+            {},
+            groupBarrierLink(barrier),
+            ` has been open for ${duration(barrier.openMs)}, and waits for ${barrier.waitsFor}.`,
+          ),
+          missingShards(barrier),
+        ],
+        cancelBarrier(barrier),
+      ),
+    ended.length > 0 &&
+      section(
+        "Past barriers",
+        groupBarrierTable(ended.slice(0, SHOWN_BARRIERS)),
+        link(href("barriers", { group: name }), "View all"),
+      ),
+  ];
 }
 
 /** @param {api.Group} group */
 function watermarkTile({ watermark, watermarkHolder }) {
   const tile = { label: "Watermark", value: watermark, detail: watermarkHolder?.detail };
-  return Number(watermark) > 0 && h("div", { key: "watermark" }, tiles([tile]));
+  return (Number(watermark) > 0 || watermarkHolder) && h("div", { key: "watermark" }, tiles([tile]));
 }
 
 /** @param {string} group A shard can run without being healthy, for example if only its lag cannot be measured. */
@@ -197,11 +204,9 @@ function runningWithProblem(group) {
   return rows.length > 0 && !leaderless() ? `${count(rows.length)} more running with a problem` : undefined;
 }
 
-/**
- * @param {api.Group} group
- * @param {api.ResponseHeader | undefined} header
- */
-function content(group, header) {
+/** @param {api.Group} group */
+function content(group) {
+  const [open, past] = barriers(group);
   const { name, parked, parkedOnRequest } = group;
   const range = currentRange("1h");
   const figures = tiles([
@@ -210,8 +215,8 @@ function content(group, header) {
     { label: "Parked shards", value: count(parked), tone: parked > parkedOnRequest ? "critical" : "" },
   ]);
   return [
-    concernCards(group.concerns, header),
-    group.barrier && openBarrier(group.barrier),
+    concernCards(group.concerns),
+    open,
     watermarkTile(group),
     watchers(group, range),
     workers(group),
@@ -225,9 +230,10 @@ function content(group, header) {
     shardCards("Parked on request", name, isParkedOnRequest),
     h("div", { key: "figures" }, figures, charts(name, range, METRICS)),
     shards(group),
+    past,
     halves(
       recentEvents("Recent errors", { group: name, onlyProblems: true }, range),
-      recentEvents("Recent activity", { group: name, kinds: ["request", "node", "resolved"] }, range),
+      recentEvents("Recent activity", { group: name, kinds: ["request", "node", "barrier", "resolved"] }, range),
     ),
   ];
 }
@@ -250,10 +256,7 @@ export function groupPage({ name = "" }) {
       group.placement?.spreadBy && `, spread by ${group.placement.spreadBy}`,
       group.protected && ", protected from removal",
     ],
-    actions: group && [
-      groupActions(group, result.data?.header?.index),
-      buttonLink(href("map", { changefeed: name }), "Owners over time"),
-    ],
+    actions: group && [groupActions(group), buttonLink(href("map", { changefeed: name }), "Owners over time")],
   });
-  return { title: `Group ${name}`, body: [header, loaded(result, () => group && content(group, result.data?.header))] };
+  return { title: `Group ${name}`, body: [header, loaded(result, () => group && content(group))] };
 }

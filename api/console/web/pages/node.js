@@ -98,15 +98,19 @@ export function nodePage({ name = "", page }) {
     ],
     actions: node && [nodeActions(node), buttonLink(href("map", { node: name, changefeed: node.group }), "Show on map")],
   });
+  const isForgotten = result.error?.reason === "UNKNOWN_NODE";
+  const forgotten = `No ${noun} of this name is registered now. One that has ended is forgotten after a while, but its events remain.`;
+  // The concerns of a group name no node, although they are often about one of its workers.
+  const isOfOtherWorker = (/** @type {api.Concern} */ { group, shard }) =>
+    !group || (shard !== "" && shardList(group).data?.rows.find((row) => row.name === shard)?.node !== name);
   const dispatchers = () => query("Dispatchers/ListDispatchers", { node: name, pageSize: 25, pageToken: page }, 2);
   return {
     title: `${capitalize(noun)} ${name}`,
     body: [
       header,
-      // The concerns of a group name no node, although they are often about one of its workers.
-      concernsAbout((concern) => (node?.group ? concern.group === node.group : false) || concern.node === name),
+      concernsAbout((concern) => concern.node === name || (concern.group === node?.group && !isOfOtherWorker(concern))),
       columns(
-        section("State", loaded(result, state)),
+        section("State", isForgotten ? note(forgotten) : loaded(result, state)),
         [
           node &&
             (node.group ? section("Shards", shardTable(node)) : section("Dispatchers", loaded(dispatchers(), dispatcherTable))),

@@ -134,7 +134,7 @@ function excerpt(result, shape) {
 /** @returns {View} */
 export function overviewPage() {
   const { level, title, text } = verdict();
-  const { concerns, header, total } = concernList().data ?? {};
+  const { concerns, total } = concernList().data ?? {};
   const [changefeeds, groups] = [changefeedList(), groupList()];
   const replicates = Boolean(changefeeds.data?.rows.length);
   const showsGroups = !replicates || Boolean(groups.data?.rows.length);
@@ -148,7 +148,7 @@ export function overviewPage() {
     title,
     body: [
       h("header", { class: "headline" }, icon(level ? TONES[level] : "muted"), headline),
-      concernCards(concerns, header, total),
+      concernCards(concerns, total),
       figures(replicates),
       copies(changefeeds.data?.rows ?? []),
       replicates && excerpt(changefeeds, changefeedShape),

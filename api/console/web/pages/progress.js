@@ -3,11 +3,11 @@
 /** @import * as api from "#api" */
 /** @import { Child } from "../lib/dom.js" */
 
-import { nodeList, query, replicates } from "../data/cluster.js";
+import { groupList, nodeList, query, replicates } from "../data/cluster.js";
 import { h } from "../lib/dom.js";
 import { count, duration, nonzero, plural, position, qualified, waiting } from "../lib/format.js";
 import { moment } from "../lib/time.js";
-import { changefeedLink, entryLink, nodeLink } from "../ui/links.js";
+import { changefeedLink, entryLink, groupBarrierLink, groupLink, nodeLink } from "../ui/links.js";
 import { barrierState, barrierTitle, copyProgress, operatorState, operatorTitle } from "../ui/status.js";
 import { bar, caption, errorNote, loaded, note, section, toned } from "../ui/widgets.js";
 
@@ -43,6 +43,13 @@ function barrierCard(barrier, now) {
   const origin = toned("muted", ` · open for ${duration(now - Number(openedMs))}, since `, entryLink(openedAt));
   const statement = spec?.statement && h("code", {}, spec.statement);
   return card(changefeed + position(at), barrierTitle(barrier), statement, waiting(waitsFor), [barrierState(barrier), origin]);
+}
+
+/** @param {api.Group} group */
+function groupBarrierCard({ name, barrier }) {
+  if (!barrier) return [];
+  const title = ["Barrier ", groupBarrierLink(barrier), " in ", groupLink(name)];
+  return [card(`barrier ${name}`, title, waiting(barrier.waitsFor), toned("muted", `Open for ${duration(barrier.openMs)}`))];
 }
 
 /** @param {api.Node} node */
@@ -94,6 +101,7 @@ export function inProgress(runningOperators) {
   const content = loaded(operators, ({ operators, header, nextPageToken }) => {
     const cards = [
       ...(barriers.data?.barriers.map((barrier) => barrierCard(barrier, Number(barriers.data?.header?.logTimeMs))) ?? []),
+      ...(groupList().data?.rows.flatMap(groupBarrierCard).slice(0, SHOWN) ?? []),
       ...(nodeList().data?.nodes.flatMap(drainCard) ?? []),
       ...operators.map((operator) => operatorCard(operator, Number(header?.logTimeMs))),
     ];
@@ -101,7 +109,7 @@ export function inProgress(runningOperators) {
       barriers.error?.reason && errorNote(barriers.error),
       cards.length > 0
         ? h("ul", { class: "cards" }, cards)
-        : note(`No move${replicates() ? ", schema change" : ""} or drain is in progress.`),
+        : note(`No move, ${replicates() ? "schema change" : "barrier"} or drain is in progress.`),
       barriers.data?.nextPageToken && note("More barriers are open. Each changefeed's page lists its own."),
       nextPageToken && note(`At least ${count(Math.max(1, runningOperators - SHOWN))} more running.`),
     ];

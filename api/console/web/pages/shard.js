@@ -78,13 +78,12 @@ function formerOwners({ records }) {
  * A parked or paused shard cannot be moved. One that an error has parked can be parked on request, which ends its concern.
  * @param {api.Shard} shard
  * @param {api.Dispatcher} current
- * @param {string | undefined} seenIndex
  */
-function actions(shard, current, seenIndex) {
+function actions(shard, current) {
   const group = current.changefeed;
   return [
-    shard.parked ? resumeShard(group, shard.name, seenIndex) : !isPaused(group) && dispatcherActions(current),
-    !isParkedOnRequest(shard) && parkShard(group, shard.name, seenIndex),
+    shard.parked ? resumeShard(shard, group, shard.name) : !isPaused(group) && dispatcherActions(current),
+    !isParkedOnRequest(shard) && parkShard(shard, group),
     buttonLink(href("map", { changefeed: group, dispatcher: current.id }), "Show on map"),
   ];
 }
@@ -102,7 +101,7 @@ export function shardPage({ group = "", name = "" }) {
     context: groupLink(group),
     title: ["Shard ", h("bdi", {}, name)],
     status: shard && badge(...shardState(shard, isPaused(group))),
-    actions: shard && current && actions(shard, current, result.data?.header?.index),
+    actions: shard && current && actions(shard, current),
   });
   const content = loaded(result, () => {
     if (!shard || !about) return note("The group has no such shard.");

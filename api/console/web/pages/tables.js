@@ -65,7 +65,7 @@ const COLUMNS = [
 export function tableSection(changefeed) {
   const result = queryAll("Tables/ListTables", { changefeed: changefeed.name }, (page) => page.tables);
   /** @param {api.Table} row */
-  const actions = (row) => !row.dropping && [readsPostgres(changefeed) && recopy(changefeed.name, row), dropTable(row)];
+  const actions = (row) => !row.dropping && [readsPostgres(changefeed) && recopy(row, changefeed.name, row), dropTable(row)];
   const content = loaded(result, (list) =>
     listing(list, {
       noun: "tables",

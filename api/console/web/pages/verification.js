@@ -92,6 +92,10 @@ export function lastVerification(changefeed) {
       "Last full run": finished ? moment(finished) : "never",
       Schedule: every ? `every ${duration(every)}` : "none",
     }),
-    [verify(name, false), Boolean(health?.differingCount) && verify(name, true), scheduleVerification(name)],
+    [
+      verify(changefeed, name, false),
+      Boolean(health?.differingCount) && verify(changefeed, name, true),
+      scheduleVerification(changefeed),
+    ],
   );
 }

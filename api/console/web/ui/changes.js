@@ -125,12 +125,13 @@ export function describeChange(change, entry) {
       noun: "barriers",
       subject: barrierTitle(barrier),
       predicate: word(barrier.status),
+      detail: barrier.spec?.statement && [": ", h("code", {}, barrier.spec.statement)],
       tone: undecided ? "critical" : "",
     };
   }
   if (dispatcher) {
     const placed = dispatcher.node
-      ? { predicate: word(dispatcher.phase), detail: [" on ", nodeLink(dispatcher.node)] }
+      ? { predicate: dispatcher.waits ? "at a barrier" : word(dispatcher.phase), detail: [" on ", nodeLink(dispatcher.node)] }
       : previousNode
         ? releaseEvent(dispatcher, previousNode, entry)
         : { predicate: "absent" };

@@ -12,9 +12,9 @@ import { capitalize, count, duration, nonzero, token } from "../lib/format.js";
 import { href, route } from "../lib/route.js";
 import { moment } from "../lib/time.js";
 import { icon } from "./icons.js";
-import { barrierLink, link, operatorLink, shardLink, titledNodeLink } from "./links.js";
+import { barrierLink, groupBarrierHref, link, operatorLink, shardLink, titledNodeLink } from "./links.js";
 import { around } from "./range.js";
-import { copyable, note, toned, toolbar } from "./widgets.js";
+import { buttonLink, copyable, note, toned, toolbar } from "./widgets.js";
 
 const GROUP_MANUAL = "https://github.com/weir-project/weir/blob/main/docs/shards/troubleshooting.md#";
 
@@ -26,19 +26,25 @@ export const needsAction = (concern) => concern.severity === "SEVERITY_ACTION_RE
 /**
  * Offers the server's suggested command as a button, so that the page never proposes a remedy of its own.
  * @param {api.Concern} concern
- * @param {string | undefined} seenIndex
  */
-function remedy(concern, seenIndex) {
+function remedy(concern) {
   const { reason, command, changefeed, group, shard, table, node } = concern;
   const suggests = (/** @type {string} */ verb) => command.startsWith(`weir ${verb} `);
-  if (suggests("changefeed resume")) return needsRecopy(concern) ? resumeWithRecopy(changefeed) : resume(changefeed);
+  if (suggests("changefeed resume")) return (needsRecopy(concern) ? resumeWithRecopy : resume)(concern, changefeed);
   if (suggests("changefeed verify"))
-    return toolbar(verify(changefeed, false, table), reason === "REPLICA_DIFFERS" && verify(changefeed, true, table));
-  if (suggests("table copy")) return table && recopy(changefeed, table);
-  if (command === `weir group resume ${group}`) return resumeGroup(group, seenIndex);
-  if (command === `weir group resume ${group} --failed`) return resumeFailedShards(group, seenIndex);
-  if (suggests("group resume")) return shard && resumeShard(group, shard, seenIndex);
-  return (suggests("node clear") || suggests("group drain --cancel")) && node && clearDrain({ name: node });
+    return toolbar(
+      verify(concern, changefeed, false, table),
+      reason === "REPLICA_DIFFERS" && verify(concern, changefeed, true, table),
+    );
+  if (suggests("table copy")) return table && recopy(concern, changefeed, table);
+  if (command === `weir group resume ${group}`) return resumeGroup(concern, group);
+  if (command === `weir group resume ${group} --failed`) return resumeFailedShards(concern, group);
+  if (suggests("group resume")) return shard && resumeShard(concern, group, shard);
+  if (suggests("group barrier --cancel")) {
+    const open = query("Groups/GetGroup", { name: group }, 2).data?.group?.barrier;
+    return open && route().page !== "barrier" && buttonLink(groupBarrierHref(open), "Open the barrier");
+  }
+  return (suggests("node clear") || suggests("group drain --cancel")) && node && clearDrain(concern, node);
 }
 
 /** @param {api.Concern} concern */
@@ -56,14 +62,9 @@ function related({ reason, changefeed, group, shard, barrier, operator, node, se
   ];
 }
 
-/**
- * @param {api.Concern} concern
- * @param {string | undefined} seenIndex
- */
-function card(concern, seenIndex) {
-  const { subject, reason, sinceUnixMs, nextStep, statement, command } = concern;
-  // During an upgrade, the leader may be of a release that sends only a subject and a detail.
-  const [summary, cause] = concern.summary ? [concern.summary, concern.cause] : [subject, concern.detail].map(capitalize);
+/** @param {api.Concern} concern */
+function card(concern) {
+  const { subject, reason, summary, cause, sinceUnixMs, nextStep, statement, command } = concern;
   const tone = needsAction(concern) ? "critical" : "warning";
   const since =
     nonzero(sinceUnixMs) && ` · since ${moment(sinceUnixMs)} (${duration(Math.max(0, Date.now() - Number(sinceUnixMs)))})`;
@@ -82,20 +83,15 @@ function card(concern, seenIndex) {
     h("p", { "data-part": "next-step" }, nextStep),
     statement && copyable(statement, "statement"),
     command && copyable(command),
-    !leaderless() && remedy(concern, seenIndex),
+    !leaderless() && remedy(concern),
   );
   return h("li", { key: `${subject} ${reason}`, class: `edge-${tone}`, "data-concern": reason }, problem, nextStep && step);
 }
 
-/**
- * @param {api.Concern[] | undefined} concerns
- * @param {api.ResponseHeader} [header] That of the response which holds them.
- */
-export function concernCards(concerns = [], header = undefined, total = 0) {
+/** @param {api.Concern[] | undefined} concerns */
+export function concernCards(concerns = [], total = 0) {
   // The cluster's list is sorted by urgency, but a group's own is sorted by the likely cause.
-  const cards = concerns
-    .toSorted((a, b) => Number(needsAction(b)) - Number(needsAction(a)))
-    .map((concern) => card(concern, header?.index));
+  const cards = concerns.toSorted((a, b) => Number(needsAction(b)) - Number(needsAction(a))).map(card);
   const rest = total > concerns.length && note(`${count(total - concerns.length)} more are not shown.`);
   return (
     concerns.length > 0 &&
@@ -108,6 +104,5 @@ export function concernCards(concerns = [], header = undefined, total = 0) {
  * @param {(concern: api.Concern) => boolean} about
  */
 export function concernsAbout(about) {
-  const { concerns, header } = concernList().data ?? {};
-  return concernCards(concerns?.filter(about), header);
+  return concernCards(concernList().data?.concerns.filter(about));
 }

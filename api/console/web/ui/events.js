@@ -23,7 +23,7 @@ function toneOf({ kind, severity }) {
 }
 
 /** @param {api.HistoryEvent} event The links lead to the charts of the event's time. */
-function details({ unixMs, nextStep, reason, changefeed, group, node }) {
+function details({ unixMs, nextStep, reason, changefeed, group, node, formerNode }) {
   const then = around(Number(unixMs));
   return [
     nextStep && h("p", { class: "muted" }, `Next step at the time: ${nextStep}`),
@@ -33,6 +33,7 @@ function details({ unixMs, nextStep, reason, changefeed, group, node }) {
       reason && h("code", {}, reason),
       changefeed && link(href("changefeed", { name: changefeed, ...then }), `Changefeed ${changefeed}`),
       group && link(href("group", { name: group, ...then }), `Group ${group}`),
+      formerNode && formerNode !== node && titledNodeLink(formerNode),
       node && titledNodeLink(node),
     ),
   ];
@@ -42,10 +43,18 @@ function details({ unixMs, nextStep, reason, changefeed, group, node }) {
  * @param {api.HistoryEvent} event
  * @param {boolean} detailed
  */
-function affectedShards({ group, shards }, detailed) {
+function affectedShards({ group, shards, shardCount }, detailed) {
   const shown = detailed ? shards : shards.slice(0, BRIEF_SHARDS);
   const links = commas(shown.map((name) => shardLink(group, name)));
-  return shards.length > 0 && h("p", { class: "muted" }, "Shards: ", links, shown.length < shards.length && " and others");
+  const rest = Math.max(shardCount, shards.length) - shown.length;
+  const noun = shown.length + rest === 1 ? "Affects shard " : "Affects shards ";
+  return shards.length > 0 && h("p", { class: "muted" }, noun, links, rest > 0 && ` and ${count(rest)} more`);
+}
+
+/** @param {api.HistoryEvent} event */
+function itsBarrier({ changefeed, group, barrier, barrierNumber }) {
+  const params = group ? { group, name: barrier, number: barrierNumber } : { changefeed, run: barrierNumber, at: barrier };
+  return barrier && h("p", {}, link(href("barrier", params), "Reports and outcome"));
 }
 
 /**
@@ -69,6 +78,7 @@ function row(event, detailed) {
       {},
       h("p", {}, summary, remarks),
       affectedShards(event, detailed),
+      itsBarrier(event),
       cause && h("p", detailed ? { class: "muted" } : { class: "muted clamped", title: cause }, capitalize(cause)),
       detailed && details(event),
     ),

@@ -58,6 +58,12 @@ export const operatorLink = (id, label) => (nonzero(id) ? link(href("operator", 
 export const barrierLink = ({ changefeed, run, at }, label = position(at)) =>
   link(href("barrier", { changefeed, run, at: position(at) }), label);
 
+/** @param {{ group: string, name: string, number: string }} barrier */
+export const groupBarrierHref = ({ group, name, number }) => href("barrier", { group, name, number });
+
+/** @param {{ group: string, name: string, number: string }} barrier */
+export const groupBarrierLink = (barrier, label = barrier.name) => link(groupBarrierHref(barrier), label);
+
 /** @param {string} index */
 export const entryLink = (index, label = `entry ${index}`) => (nonzero(index) ? link(href("entry", { index }), label) : "");
 

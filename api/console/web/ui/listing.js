@@ -10,6 +10,7 @@
  * @property {(row: T) => string} key
  * @property {(row: T) => string} text What the filter searches. It begins with the name, and also breaks ties in the order.
  * @property {(row: T) => State} state
+ * @property {(row: T) => number} [rank] The default order, in place of the urgency of the state.
  * @property {Column<T>[]} columns
  * @property {Child} empty
  */
@@ -33,10 +34,10 @@ const sortedRows = new WeakMap();
  * @param {Shape<T>} shape
  * @param {string} sort A column's label, after "-" for descending order. By default, problems come first.
  */
-export function sorted(all, { columns, state, text }, sort = "") {
+export function sorted(all, { columns, state, text, rank }, sort = "") {
   const known = sortedRows.get(all);
   if (known?.sort === sort) return /** @type {T[]} */ (known.rows);
-  const order = columns.find(({ label }) => label === sort.replace(/^-/, ""))?.order;
+  const order = columns.find(({ label }) => label === sort.replace(/^-/, ""))?.order ?? rank;
   const sign = sort.startsWith("-") ? -1 : 1;
   /** @type {(a: string | number, b: string | number) => number} */
   const compare = (a, b) => (typeof a === "number" ? a - Number(b) : compareNames(a, String(b)));

@@ -6,7 +6,7 @@
 import { clusterStatus, nodeList, serverStatus } from "../data/cluster.js";
 import { h, inputValue } from "../lib/dom.js";
 import { capitalize, clockTime } from "../lib/format.js";
-import { href } from "../lib/route.js";
+import { href, route } from "../lib/route.js";
 import { icon } from "./icons.js";
 import { button } from "./widgets.js";
 
@@ -14,7 +14,7 @@ import { button } from "./widgets.js";
 const TABS = [
   { label: "Overview", symbol: "pulse", pages: [""] },
   { label: "Groups", symbol: "grid", pages: ["groups", "group", "shard"] },
-  { label: "Replication", symbol: "flow", pages: ["changefeeds", "changefeed", "create", "barrier"] },
+  { label: "Replication", symbol: "flow", pages: ["changefeeds", "changefeed", "create", "barrier", "barriers"] },
   { label: "Events", symbol: "clock", pages: ["events", "log", "entry"] },
   { label: "Ownership", symbol: "spans", pages: ["map", "dispatcher", "operator"] },
   { label: "Cluster", symbol: "servers", pages: ["cluster", "node"] },
@@ -47,8 +47,9 @@ function search(event) {
 /** @param {string} page */
 export function sidebar(page) {
   const server = serverStatus().data;
+  const shown = page.startsWith("barrier") && route().params.group ? "group" : page;
   const tabs = TABS.map(({ label, symbol, pages }) =>
-    h("a", { href: href(pages[0] ?? ""), "aria-current": pages.includes(page) && "page" }, icon(symbol), label),
+    h("a", { href: href(pages[0] ?? ""), "aria-current": pages.includes(shown) && "page" }, icon(symbol), label),
   );
   const themes = ["system", "light", "dark"].map((theme) => h("option", { value: theme }, `${capitalize(theme)} theme`));
   const onchange = (/** @type {Event} */ event) => applyTheme(inputValue(event));

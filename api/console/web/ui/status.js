@@ -6,7 +6,7 @@
 
 import { hasEnded, isUnresponsive, leaderless } from "../data/cluster.js";
 import { h } from "../lib/dom.js";
-import { bytes, capitalize, count, duration, nonzero, word } from "../lib/format.js";
+import { bytes, capitalize, count, duration, nonzero, position, word } from "../lib/format.js";
 import { barrierLink, changefeedLink, commas, dispatcherLink, nodeLink, operatorLink, shardLink } from "./links.js";
 import { badge, bar, toned } from "./widgets.js";
 
@@ -126,11 +126,21 @@ export const barrierKind = ({ at }) => (at?.stage === "STAGE_DDL" ? "Schema chan
  * @param {api.Barrier} barrier
  * @returns {Child}
  */
-export const barrierTitle = (barrier) => [barrierLink(barrier, barrierKind(barrier)), " in ", changefeedLink(barrier.changefeed)];
+export const barrierTitle = (barrier) => [
+  barrierLink(barrier, `${barrierKind(barrier)} at ${position(barrier.at)}`),
+  " in ",
+  changefeedLink(barrier.changefeed),
+];
 
 /** @param {api.Barrier} barrier */
 export function barrierState({ status, result, stuckAt }) {
   if (status === "BARRIER_STATUS_ENDED") return toned("", result === "BARRIER_RESULT_UNSPECIFIED" ? "ended" : word(result));
   if (status === "BARRIER_STATUS_NEEDS_DECISION") return toned("critical", word(status));
   return nonzero(stuckAt) ? toned("critical", `${word(status)}, stuck`) : toned("warning", word(status));
+}
+
+/** @param {api.GroupBarrier} barrier */
+export function groupBarrierState({ state, canceling }) {
+  const text = canceling ? "canceling" : state.replace("GROUP_BARRIER_STATE_", "").toLowerCase();
+  return toned(state === "GROUP_BARRIER_STATE_COMPLETED" ? "" : "warning", text);
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -185,7 +186,7 @@ func TestTheWatermarkNamesItsSlowestShard(t *testing.T) {
 		none := s.must("group watermark orders")
 		assert.Equal(t, "0\n", none.stdout)
 		assert.Contains(t, none.stderr, "shard 2 on orders/w1 has not reported a number")
-		assert.NotContains(t, s.must("group get orders").stdout, "watermark")
+		assert.Contains(t, s.must("group get orders").stdout, "watermark   0 (shard 2 on orders/w1 has not reported a number)")
 
 		slowest.Store(17)
 		assert.Equal(t, "17\n", s.must("group watermark orders --wait 10").stdout)
@@ -294,7 +295,10 @@ func TestBarriersAndWatermarksAreMetricsButNoChanges(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		assert.Contains(t, c.metrics(), `weir_group_watermark{group="lemur"} 17`)
 		assert.Contains(t, c.metrics(), `weir_group_barriers_total{group="lemur"} 1`)
-		assert.Equal(t, events, c.must("group history lemur").stdout)
+		added, _ := strings.CutPrefix(c.must("group history lemur").stdout, events)
+		assert.Regexp(t, `^[\d:]+  barrier   Barrier b of group lemur completed.\n$`, added)
+		assert.Regexp(t, `(?s)action +shard \d on lemur/w1\n\nSHARD +WORKER +TOKEN +ARRIVED +RESULT\n(\d +lemur/w1 +\d+ +entry \d+ +counted\n){3}$`,
+			c.must("group barriers lemur b").stdout)
 		for _, field := range []string{"position", "waits"} {
 			var was, is map[string]any
 			require.NoError(t, json.Unmarshal([]byte(listed), &was))

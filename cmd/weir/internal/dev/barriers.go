@@ -33,8 +33,8 @@ func (d *demo) barriers(ctx context.Context) (all []*weirv1.Barrier, err error) 
 // expected lists the positions of the log's schema changes and sync points.
 func (d *demo) expected() []fsm.Position {
 	var keys []fsm.Position
-	for _, e := range d.feed.events {
-		keys = append(keys, fsm.Position{TS: e.ts, Stage: fsm.StageDDL})
+	for n := range d.feed.events {
+		keys = append(keys, d.feed.position(n))
 	}
 	for at, ok := fsm.NextSyncPoint(syncEvery, d.feed.start()); ok && at.Less(d.feed.end()); at, ok = fsm.NextSyncPoint(syncEvery, at) {
 		keys = append(keys, at)

@@ -18,7 +18,7 @@ import (
 
 // behaviours has one sentence for each of the design's four behaviours. A step sets its sentence only after it has seen the behaviour, and
 // fails the demo otherwise.
-type behaviours struct{ admission, ownership, ownerCheck, selfFencing string }
+type behaviours struct{ admission, ownership, ownerCheck, droppedReport, selfFencing string }
 
 func (b *behaviours) lines() []string {
 	return []string{
@@ -27,6 +27,7 @@ func (b *behaviours) lines() []string {
 		"  1. Operators race, and one wins: " + b.admission,
 		"  2. Ownership survives the leader: " + b.ownership,
 		"  3. Only owners count at a barrier: " + b.ownerCheck,
+		"     " + b.droppedReport,
 		"  4. An agent fences itself: " + b.selfFencing,
 	}
 }

@@ -54,6 +54,9 @@ type faultResults struct {
 	victims   []*weirv1.Dispatcher // dispatchers of lost nodes, as of the fault
 	summaries []string             // one line for each fault
 	seen      behaviours
+	// delayed is the agent whose traffic is held back until endDelay is called.
+	delayed  string
+	endDelay func()
 }
 
 // step is one fault, injected at a fraction of the log or, if event is set, once that DDL event's barrier opens.
@@ -62,23 +65,25 @@ type step struct {
 	event    fsm.Position // zero: none
 	name     string
 	do       func(context.Context, *faultResults) error
+	// prepare, if set, runs before the feed passes the fraction.
+	prepare func(context.Context, *faultResults) error
 }
 
 // steps returns the faults in injection order.
 func (d *demo) steps() []step {
 	at := func(n int, what string, do func(context.Context, *faultResults) error) step {
-		e := d.feed.events[n]
-		return step{d.feed.before(e), fsm.Position{TS: e.ts, Stage: fsm.StageDDL}, what, do}
+		return step{fraction: d.feed.before(d.feed.events[n]), event: d.feed.position(n), name: what, do: do}
 	}
 	steps := []step{
-		{d.plan.move, fsm.Position{}, "race to move a dispatcher", d.move},
-		{d.plan.split, fsm.Position{}, "split a dispatcher", d.split},
-		{d.plan.owner, fsm.Position{}, "cut off the node with most work", d.cutOffOwner},
+		{fraction: d.plan.move, name: "race to move a dispatcher", do: d.move},
+		{fraction: d.plan.split, name: "split a dispatcher", do: d.split},
+		{fraction: d.plan.owner, name: "cut off the node with most work", do: d.cutOffOwner},
 		at(eventAddColumn, "kill the node of the trigger while a column is added", d.killTrigger),
-		{d.plan.leader, fsm.Position{}, "kill the leader", d.killLeader},
-		{d.plan.merge, fsm.Position{}, "merge dispatchers", d.merge},
+		{fraction: d.plan.leader, name: "kill the leader", do: d.killLeader},
+		{fraction: d.plan.merge, name: "merge dispatchers", do: d.merge},
 		at(eventRename, "move the trigger while a table is renamed", d.moveTrigger),
 	}
+	steps[len(steps)-1].prepare = d.delayRenamedTable
 	if d.plan.leaderAtBarrier {
 		steps[4] = at(eventTruncate, "kill the leader while a table is truncated", d.killLeader)
 	}
@@ -98,6 +103,11 @@ func (d *demo) faults(ctx context.Context) (faultResults, error) {
 		d.feed.hold(s.fraction)
 		if err := d.until(ctx, d.cfg.Pace+faultLimit, func(context.Context) (bool, error) { return d.feed.due(s.fraction), nil }); err != nil {
 			return r, fmt.Errorf("%s: wait for the feed: %w", s.name, err)
+		}
+		if s.prepare != nil {
+			if err := s.prepare(ctx, &r); err != nil {
+				return r, fmt.Errorf("%s: %w", s.name, err)
+			}
 		}
 		next := lastFraction
 		if i+1 < len(steps) {
@@ -278,18 +288,6 @@ func (d *demo) merge(ctx context.Context, r *faultResults) error {
 		return &weirv1.OperatorSpec{
 			Kind: weirv1.OperatorKind_OPERATOR_KIND_MERGE, Sources: []uint64{all[n].GetId(), all[n+1].GetId()},
 		}, nil
-	})
-}
-
-// moveTrigger moves the trigger to another node. The move is rejected, and retried, while the trigger may be writing a
-// barrier.
-func (d *demo) moveTrigger(ctx context.Context, r *faultResults) error {
-	return d.admit(ctx, r, "move of the trigger", func(ctx context.Context) (*weirv1.OperatorSpec, error) {
-		chosen, destinations, err := d.chooseFrom(ctx, func(one *weirv1.Dispatcher) bool { return one.GetTrigger() })
-		if err != nil || chosen == nil {
-			return nil, err
-		}
-		return moveOf(chosen, destinations[0]), nil
 	})
 }
 

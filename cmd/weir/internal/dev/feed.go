@@ -153,6 +153,11 @@ func (f *feeder) hold(fraction float64) {
 // before returns the fraction of the log that precedes a DDL event's transaction.
 func (f *feeder) before(e event) float64 { return float64(e.line-1) / float64(len(f.lines)) }
 
+// position returns that of the barrier of the DDL event with the given number.
+func (f *feeder) position(n int) fsm.Position {
+	return fsm.Position{TS: f.events[n].ts, Stage: fsm.StageDDL}
+}
+
 // due reports whether the feed has reached a fraction of the log.
 func (f *feeder) due(fraction float64) bool {
 	f.mu.Lock()

@@ -41,12 +41,13 @@ type Barrier struct {
 	Notes string `json:"notes"`
 	// Members counts the dispatchers that take part, Behind those that have not reached the barrier, and Unpassed those
 	// that have not passed it.
-	Members     uint64    `json:"members"`
-	Behind      uint64    `json:"behind"`
-	Unpassed    uint64    `json:"unpassed"`
-	WaitsFor    string    `json:"waits_for"`
-	Missing     []Missing `json:"missing,omitempty"`
-	MissingMore bool      `json:"missing_more,omitempty"`
+	Members     uint64         `json:"members"`
+	Behind      uint64         `json:"behind"`
+	Unpassed    uint64         `json:"unpassed"`
+	WaitsFor    string         `json:"waits_for"`
+	Missing     []Missing      `json:"missing,omitempty"`
+	MissingMore bool           `json:"missing_more,omitempty"`
+	Record      *BarrierRecord `json:"record,omitempty"`
 }
 
 // Missing is a dispatcher that an open barrier waits for.
@@ -72,7 +73,7 @@ func BarrierRow(b *weirv1.Barrier) Barrier {
 		OpenedAt: b.GetOpenedAt(), GrantedAt: b.GetGrantedAt(), WrittenAt: b.GetWrittenAt(), EndedAt: b.GetEndedAt(),
 		OpenedMS: b.GetOpenedMs(), OpenedBy: b.GetOpenedBy(), DeadlineMS: b.GetDeadlineMs(), StuckAt: b.GetStuckAt(),
 		Notes: b.GetNotes(), Members: b.GetMembers(), Behind: b.GetBehind(), Unpassed: b.GetUnpassed(),
-		WaitsFor: b.GetWaitsFor(), MissingMore: b.GetMissingMore(),
+		WaitsFor: b.GetWaitsFor(), MissingMore: b.GetMissingMore(), Record: barrierRecordRow(b.GetRecord(), Token),
 	}
 	switch {
 	case b.GetUnknown():

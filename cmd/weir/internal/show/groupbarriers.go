@@ -32,6 +32,8 @@ type GroupBarrier struct {
 	OpenMS             int64          `json:"open_ms"`
 	TimeoutMS          uint64         `json:"timeout_ms"`
 	EndedBeforeRequest bool           `json:"ended_before_request,omitempty"`
+	LastActor          *LastActor     `json:"last_actor,omitempty"`
+	Record             *BarrierRecord `json:"record,omitempty"`
 }
 
 // Arrival is a shard's value at a barrier.
@@ -59,6 +61,22 @@ type BarrierActor struct {
 	Failure   string `json:"failure,omitempty"`
 }
 
+// LastActor is the owner that was last given a barrier's action.
+type LastActor struct {
+	Shard    string `json:"shard"`
+	Node     string `json:"node"`
+	Token    string `json:"token"`
+	Attempts uint64 `json:"attempts"`
+}
+
+// Describe returns "" for nil.
+func (a *LastActor) Describe() string {
+	if a == nil {
+		return ""
+	}
+	return fmt.Sprintf("shard %s on %s", Dash(a.Shard), Dash(a.Node)) + textIf(a.Attempts > 1, fmt.Sprintf(", in attempt %d", a.Attempts))
+}
+
 // GroupBarrierRow converts an API barrier, which may be nil.
 func GroupBarrierRow(b *weirv1.GroupBarrier) *GroupBarrier {
 	if b == nil {
@@ -76,6 +94,10 @@ func GroupBarrierRow(b *weirv1.GroupBarrier) *GroupBarrier {
 	}
 	for _, m := range b.GetMissing() {
 		row.Missing = append(row.Missing, MissingShard{m.GetShard(), m.GetNode(), m.GetWhy(), m.GetReason(), m.GetDetail()})
+	}
+	row.Record = barrierRecordRow(b.GetRecord(), FencingToken)
+	if a := b.GetLastActor(); a != nil {
+		row.LastActor = &LastActor{a.GetShard(), a.GetNode(), FencingToken(a.GetToken()), b.GetAttempts()}
 	}
 	if a := b.GetActor(); a != nil {
 		row.Actor = &BarrierActor{a.GetShard(), a.GetNode(), a.GetRunningMs(), a.GetFailure()}
@@ -140,5 +162,5 @@ func (g *Group) DescribeWatermark() string {
 	if g.WatermarkHolder == nil {
 		return g.BriefWatermark()
 	}
-	return g.BriefWatermark() + " (" + g.WatermarkHolder.Detail + ")"
+	return strconv.FormatInt(g.Watermark, 10) + " (" + g.WatermarkHolder.Detail + ")"
 }

@@ -1,6 +1,7 @@
 package changefeed
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -89,7 +90,9 @@ func (c *barrierGet) Run(x *call.Call) error {
 		return err
 	}
 	return x.WithClient(func(ctx context.Context, api *client.Client) error {
-		b, err := api.Barrier(ctx, &weirv1.GetBarrierRequest{Read: x.Read(), Changefeed: c.Changefeed, Run: c.InRun, At: at, Missing: c.Missing})
+		b, err := api.Barrier(ctx, &weirv1.GetBarrierRequest{
+			Read: x.Read(), Changefeed: c.Changefeed, Run: c.InRun, At: at, Missing: c.Missing, Record: true,
+		})
 		if err != nil {
 			return err
 		}
@@ -100,7 +103,7 @@ func (c *barrierGet) Run(x *call.Call) error {
 		if err := x.PrintFacts(barrierFacts(&row)); err != nil {
 			return err
 		}
-		return printMissing(x, &row)
+		return cmp.Or(x.PrintRecord(row.Record, false), printMissing(x, &row))
 	})
 }
 
@@ -111,7 +114,7 @@ func barrierFacts(b *show.Barrier) [][2]string {
 		{"statement", b.Statement},
 		{"state", b.State()},
 		{"waits for", b.WaitsFor},
-		{"first reported", fmt.Sprintf("by dispatcher %d at %s", b.OpenedBy, show.Entry(b.OpenedAt))},
+		{"opened at", show.Entry(b.OpenedAt)},
 	}
 	if b.Permission != 0 {
 		pairs = append(pairs, [2]string{"write permission", fmt.Sprintf("number %d, to dispatcher %d on node %s under epoch %s at %s",

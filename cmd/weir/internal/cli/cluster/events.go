@@ -18,7 +18,7 @@ type EventsCmd struct {
 	Changefeed string   `placeholder:"NAME" help:"Filter by changefeed."`
 	Group      string   `placeholder:"NAME" help:"Filter by group."`
 	Node       string   `placeholder:"NAME" help:"Filter by node."`
-	Kind       []string `enum:"request,leader,node,failure,schema,concern,resolved" placeholder:"KIND" help:"Filter by kind: request, leader, node, failure, schema, concern or resolved."`
+	Kind       []string `enum:"request,leader,node,failure,schema,barrier,concern,resolved" placeholder:"KIND" help:"Filter by kind: ${enum}."`
 	Problems   bool     `help:"Show only warnings and events that required action."`
 	Limit      uint32   `default:"200" help:"Maximum number of events, counted from the newest; 0 is unlimited."`
 

@@ -172,11 +172,15 @@ func (c *groupBarrier) cancel(x *call.Call, header *weirv1.RequestHeader) error 
 
 type groupBarriers struct {
 	Group string `arg:"" help:"Name of the group."`
+	Name  string `arg:"" optional:"" help:"Show only the newest barrier of this name, with the owner whose arrival counted for each shard."`
 	Limit int    `default:"20" help:"Maximum number of rows; 0 is unlimited."`
 }
 
 // Run lists a group's recent barriers.
 func (c *groupBarriers) Run(x *call.Call) error {
+	if c.Name != "" {
+		return x.WithClient(func(ctx context.Context, api *client.Client) error { return c.show(ctx, x, api) })
+	}
 	return x.WithClient(func(ctx context.Context, api *client.Client) error {
 		all, err := api.GroupBarriers(ctx, c.Group, x.Read())
 		if err != nil {
@@ -197,10 +201,31 @@ func (c *groupBarriers) Run(x *call.Call) error {
 		if x.AsJSON() {
 			return x.JSON(map[string]any{"barriers": rows, "more": more})
 		}
+		g.AddColumnIfUsed("ACTION", func(i int) string { return rows[i].LastActor.Describe() })
 		g.AddColumnIfUsed("DETAIL", func(i int) string { return rows[i].Note() })
 		defer x.LimitNote(more, len(rows))
 		return x.Table(g, "no barriers; request one with: weir group barrier "+c.Group+" NAME")
 	})
+}
+
+func (c *groupBarriers) show(ctx context.Context, x *call.Call, api *client.Client) error {
+	b, err := api.GroupBarrier(ctx, &weirv1.GetGroupBarrierRequest{Read: x.Read(), Group: c.Group, Name: c.Name, Record: true})
+	if err != nil {
+		return err
+	}
+	row := show.GroupBarrierRow(b)
+	if x.AsJSON() {
+		return x.JSON(row)
+	}
+	facts := [][2]string{
+		{"barrier", fmt.Sprintf("%s of group %s, number %d", row.Name, row.Group, row.Number)},
+		{"state", row.State},
+		{"detail", row.Note()},
+		{"opened", row.Opened + call.DescribeIf(row.Origin() != "", " by %s", row.Origin())},
+		{"action", row.LastActor.Describe()},
+	}
+	facts = slices.DeleteFunc(facts, func(pair [2]string) bool { return pair[1] == "" })
+	return cmp.Or(x.PrintFacts(facts), x.PrintRecord(row.Record, true), printMissingShards(x, row))
 }
 
 // printMissingShards lists the shards that an open barrier waits for, if any.

@@ -42,7 +42,7 @@ class Arrival(_message.Message):
     def __init__(self, shard: _Optional[str] = ..., count: _Optional[int] = ..., value: _Optional[str] = ..., token: _Optional[int] = ..., server_runs: _Optional[str] = ...) -> None: ...
 
 class Barrier(_message.Message):
-    __slots__ = ["at", "behind", "changefeed", "changefeed_id", "deadline_ms", "ended_at", "granted_at", "members", "missing", "missing_more", "not_begun", "notes", "opened_at", "opened_by", "opened_ms", "permission", "result", "run", "spec", "status", "stuck_at", "trigger_said", "unknown", "unpassed", "waits_for", "writer", "writer_epoch", "writer_incarnation", "writer_node", "written_at"]
+    __slots__ = ["at", "behind", "changefeed", "changefeed_id", "deadline_ms", "ended_at", "granted_at", "members", "missing", "missing_more", "not_begun", "notes", "opened_at", "opened_by", "opened_ms", "opened_unix_ms", "permission", "record", "result", "run", "spec", "status", "stuck_at", "trigger_said", "unknown", "unpassed", "waits_for", "writer", "writer_epoch", "writer_incarnation", "writer_node", "written_at"]
     AT_FIELD_NUMBER: _ClassVar[int]
     BEHIND_FIELD_NUMBER: _ClassVar[int]
     CHANGEFEED_FIELD_NUMBER: _ClassVar[int]
@@ -58,7 +58,9 @@ class Barrier(_message.Message):
     OPENED_AT_FIELD_NUMBER: _ClassVar[int]
     OPENED_BY_FIELD_NUMBER: _ClassVar[int]
     OPENED_MS_FIELD_NUMBER: _ClassVar[int]
+    OPENED_UNIX_MS_FIELD_NUMBER: _ClassVar[int]
     PERMISSION_FIELD_NUMBER: _ClassVar[int]
+    RECORD_FIELD_NUMBER: _ClassVar[int]
     RESULT_FIELD_NUMBER: _ClassVar[int]
     RUN_FIELD_NUMBER: _ClassVar[int]
     SPEC_FIELD_NUMBER: _ClassVar[int]
@@ -88,7 +90,9 @@ class Barrier(_message.Message):
     opened_at: int
     opened_by: int
     opened_ms: int
+    opened_unix_ms: int
     permission: int
+    record: BarrierRecord
     result: BarrierResult
     run: int
     spec: BarrierSpec
@@ -103,7 +107,7 @@ class Barrier(_message.Message):
     writer_incarnation: int
     writer_node: str
     written_at: int
-    def __init__(self, changefeed: _Optional[str] = ..., changefeed_id: _Optional[int] = ..., run: _Optional[int] = ..., at: _Optional[_Union[_common_pb2.Position, _Mapping]] = ..., spec: _Optional[_Union[BarrierSpec, _Mapping]] = ..., status: _Optional[_Union[BarrierStatus, str]] = ..., result: _Optional[_Union[BarrierResult, str]] = ..., trigger_said: bool = ..., permission: _Optional[int] = ..., writer: _Optional[int] = ..., writer_epoch: _Optional[int] = ..., writer_node: _Optional[str] = ..., writer_incarnation: _Optional[int] = ..., not_begun: bool = ..., unknown: bool = ..., opened_at: _Optional[int] = ..., granted_at: _Optional[int] = ..., written_at: _Optional[int] = ..., ended_at: _Optional[int] = ..., opened_ms: _Optional[int] = ..., opened_by: _Optional[int] = ..., deadline_ms: _Optional[int] = ..., stuck_at: _Optional[int] = ..., notes: _Optional[str] = ..., members: _Optional[int] = ..., behind: _Optional[int] = ..., unpassed: _Optional[int] = ..., missing: _Optional[_Iterable[_Union[BarrierMissing, _Mapping]]] = ..., missing_more: bool = ..., waits_for: _Optional[str] = ...) -> None: ...
+    def __init__(self, changefeed: _Optional[str] = ..., changefeed_id: _Optional[int] = ..., run: _Optional[int] = ..., at: _Optional[_Union[_common_pb2.Position, _Mapping]] = ..., spec: _Optional[_Union[BarrierSpec, _Mapping]] = ..., status: _Optional[_Union[BarrierStatus, str]] = ..., result: _Optional[_Union[BarrierResult, str]] = ..., trigger_said: bool = ..., permission: _Optional[int] = ..., writer: _Optional[int] = ..., writer_epoch: _Optional[int] = ..., writer_node: _Optional[str] = ..., writer_incarnation: _Optional[int] = ..., not_begun: bool = ..., unknown: bool = ..., opened_at: _Optional[int] = ..., granted_at: _Optional[int] = ..., written_at: _Optional[int] = ..., ended_at: _Optional[int] = ..., opened_ms: _Optional[int] = ..., opened_by: _Optional[int] = ..., deadline_ms: _Optional[int] = ..., stuck_at: _Optional[int] = ..., notes: _Optional[str] = ..., members: _Optional[int] = ..., behind: _Optional[int] = ..., unpassed: _Optional[int] = ..., missing: _Optional[_Iterable[_Union[BarrierMissing, _Mapping]]] = ..., missing_more: bool = ..., waits_for: _Optional[str] = ..., record: _Optional[_Union[BarrierRecord, _Mapping]] = ..., opened_unix_ms: _Optional[int] = ...) -> None: ...
 
 class BarrierMissing(_message.Message):
     __slots__ = ["dispatcher", "epoch", "incarnation", "node", "operator", "phase", "position", "schema", "span", "table", "trigger"]
@@ -131,6 +135,14 @@ class BarrierMissing(_message.Message):
     trigger: bool
     def __init__(self, dispatcher: _Optional[int] = ..., schema: _Optional[str] = ..., table: _Optional[str] = ..., trigger: bool = ..., span: _Optional[_Union[_common_pb2.Span, _Mapping]] = ..., phase: _Optional[_Union[_dispatchers_pb2.Phase, str]] = ..., node: _Optional[str] = ..., incarnation: _Optional[int] = ..., epoch: _Optional[int] = ..., operator: _Optional[int] = ..., position: _Optional[_Union[_common_pb2.Position, _Mapping]] = ...) -> None: ...
 
+class BarrierRecord(_message.Message):
+    __slots__ = ["incomplete", "reports"]
+    INCOMPLETE_FIELD_NUMBER: _ClassVar[int]
+    REPORTS_FIELD_NUMBER: _ClassVar[int]
+    incomplete: str
+    reports: _containers.RepeatedCompositeFieldContainer[CountedReport]
+    def __init__(self, reports: _Optional[_Iterable[_Union[CountedReport, _Mapping]]] = ..., incomplete: _Optional[str] = ...) -> None: ...
+
 class BarrierSpec(_message.Message):
     __slots__ = ["add", "drop", "influence", "rename", "schema", "statement", "tables", "trigger"]
     ADD_FIELD_NUMBER: _ClassVar[int]
@@ -150,6 +162,22 @@ class BarrierSpec(_message.Message):
     tables: _containers.RepeatedCompositeFieldContainer[_tables_pb2.TableRef]
     trigger: bool
     def __init__(self, influence: _Optional[_Union[Influence, str]] = ..., tables: _Optional[_Iterable[_Union[_tables_pb2.TableRef, _Mapping]]] = ..., schema: _Optional[str] = ..., drop: _Optional[_Iterable[_Union[_tables_pb2.TableRef, _Mapping]]] = ..., add: _Optional[_Iterable[_Union[_tables_pb2.TableSpec, _Mapping]]] = ..., rename: _Optional[_Iterable[_Union[TableRename, _Mapping]]] = ..., trigger: bool = ..., statement: _Optional[str] = ...) -> None: ...
+
+class CountedReport(_message.Message):
+    __slots__ = ["at", "dispatcher", "dropped_at", "node", "table", "token"]
+    AT_FIELD_NUMBER: _ClassVar[int]
+    DISPATCHER_FIELD_NUMBER: _ClassVar[int]
+    DROPPED_AT_FIELD_NUMBER: _ClassVar[int]
+    NODE_FIELD_NUMBER: _ClassVar[int]
+    TABLE_FIELD_NUMBER: _ClassVar[int]
+    TOKEN_FIELD_NUMBER: _ClassVar[int]
+    at: int
+    dispatcher: int
+    dropped_at: int
+    node: str
+    table: str
+    token: int
+    def __init__(self, dispatcher: _Optional[int] = ..., table: _Optional[str] = ..., node: _Optional[str] = ..., token: _Optional[int] = ..., at: _Optional[int] = ..., dropped_at: _Optional[int] = ...) -> None: ...
 
 class DecideBarrierRequest(_message.Message):
     __slots__ = ["at", "changefeed", "decision", "header", "permission", "run"]
@@ -174,18 +202,20 @@ class DecideBarrierResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ...) -> None: ...
 
 class GetBarrierRequest(_message.Message):
-    __slots__ = ["at", "changefeed", "missing", "read", "run"]
+    __slots__ = ["at", "changefeed", "missing", "read", "record", "run"]
     AT_FIELD_NUMBER: _ClassVar[int]
     CHANGEFEED_FIELD_NUMBER: _ClassVar[int]
     MISSING_FIELD_NUMBER: _ClassVar[int]
     READ_FIELD_NUMBER: _ClassVar[int]
+    RECORD_FIELD_NUMBER: _ClassVar[int]
     RUN_FIELD_NUMBER: _ClassVar[int]
     at: _common_pb2.Position
     changefeed: str
     missing: int
     read: _common_pb2.ReadOptions
+    record: bool
     run: int
-    def __init__(self, read: _Optional[_Union[_common_pb2.ReadOptions, _Mapping]] = ..., changefeed: _Optional[str] = ..., run: _Optional[int] = ..., at: _Optional[_Union[_common_pb2.Position, _Mapping]] = ..., missing: _Optional[int] = ...) -> None: ...
+    def __init__(self, read: _Optional[_Union[_common_pb2.ReadOptions, _Mapping]] = ..., changefeed: _Optional[str] = ..., run: _Optional[int] = ..., at: _Optional[_Union[_common_pb2.Position, _Mapping]] = ..., missing: _Optional[int] = ..., record: bool = ...) -> None: ...
 
 class GetBarrierResponse(_message.Message):
     __slots__ = ["barrier", "header"]

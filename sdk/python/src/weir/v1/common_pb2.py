@@ -13,7 +13,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x14weir/v1/common.proto\x12\x07weir.v1\"]\n\rRequestHeader\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x17\n\x0frequest_time_ms\x18\x02 \x01(\x04\x12\n\n\x02\x62y\x18\x03 \x01(\t\x12\x13\n\x0b\x66ingerprint\x18\x04 \x01(\t\"\x83\x01\n\x0eResponseHeader\x12\r\n\x05index\x18\x01 \x01(\x04\x12\x0c\n\x04term\x18\x02 \x01(\x04\x12\x13\n\x0blog_time_ms\x18\x03 \x01(\x04\x12\x0e\n\x06server\x18\x04 \x01(\t\x12\r\n\x05stale\x18\x05 \x01(\x08\x12\x0e\n\x06\x61ge_ms\x18\x06 \x01(\x04\x12\x10\n\x08replayed\x18\x07 \x01(\x08\"K\n\x0bReadOptions\x12)\n\x0b\x63onsistency\x18\x01 \x01(\x0e\x32\x14.weir.v1.Consistency\x12\x11\n\tmin_index\x18\x02 \x01(\x04\"5\n\x08Position\x12\n\n\x02ts\x18\x01 \x01(\x04\x12\x1d\n\x05stage\x18\x02 \x01(\x0e\x32\x0e.weir.v1.Stage\"H\n\x04Span\x12\r\n\x05start\x18\x01 \x01(\x0c\x12\x0b\n\x03\x65nd\x18\x02 \x01(\x0c\x12\x12\n\nstart_text\x18\x03 \x01(\t\x12\x10\n\x08\x65nd_text\x18\x04 \x01(\t\"\x1e\n\x06\x44igest\x12\t\n\x01\x61\x18\x01 \x01(\x06\x12\t\n\x01\x62\x18\x02 \x01(\x06\"R\n\nErrorParts\x12\x0f\n\x07summary\x18\x01 \x01(\t\x12\r\n\x05\x63\x61use\x18\x02 \x01(\t\x12\x11\n\tnext_step\x18\x03 \x01(\t\x12\x11\n\tstatement\x18\x04 \x01(\t\"\x92\x01\n\x07Refusal\x12\x0e\n\x06reason\x18\x01 \x01(\t\x12\x0f\n\x07message\x18\x02 \x01(\t\x12*\n\x05\x66\x61\x63ts\x18\x03 \x03(\x0b\x32\x1b.weir.v1.Refusal.FactsEntry\x12\x0c\n\x04\x63ode\x18\x04 \x01(\x05\x1a,\n\nFactsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"#\n\x03Key\x12\x0e\n\x06values\x18\x01 \x03(\t\x12\x0c\n\x04text\x18\x02 \x01(\t\"t\n\x07Problem\x12\x0e\n\x06reason\x18\x01 \x01(\t\x12*\n\x08severity\x18\x02 \x01(\x0e\x32\x18.weir.v1.ProblemSeverity\x12\x0e\n\x06\x64\x65tail\x18\x03 \x01(\t\x12\x0e\n\x06remedy\x18\x04 \x01(\t\x12\r\n\x05table\x18\x05 \x01(\t*_\n\x0b\x43onsistency\x12\x1b\n\x17\x43ONSISTENCY_UNSPECIFIED\x10\x00\x12\x1c\n\x18\x43ONSISTENCY_LINEARIZABLE\x10\x01\x12\x15\n\x11\x43ONSISTENCY_STALE\x10\x02*c\n\x05Stage\x12\x15\n\x11STAGE_UNSPECIFIED\x10\x00\x12\x0e\n\nSTAGE_NONE\x10\x01\x12\x0e\n\nSTAGE_ROWS\x10\x02\x12\r\n\tSTAGE_DDL\x10\x03\x12\x14\n\x10STAGE_SYNC_POINT\x10\x04*m\n\x0fProblemSeverity\x12 \n\x1cPROBLEM_SEVERITY_UNSPECIFIED\x10\x00\x12\x1a\n\x16PROBLEM_SEVERITY_ERROR\x10\x01\x12\x1c\n\x18PROBLEM_SEVERITY_WARNING\x10\x02\x42\x30Z.github.com/weir-project/weir/api/weirv1;weirv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x14weir/v1/common.proto\x12\x07weir.v1\"q\n\rRequestHeader\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x17\n\x0frequest_time_ms\x18\x02 \x01(\x04\x12\n\n\x02\x62y\x18\x03 \x01(\t\x12\x13\n\x0b\x66ingerprint\x18\x04 \x01(\t\x12\x12\n\nseen_index\x18\x05 \x01(\x04\"\x83\x01\n\x0eResponseHeader\x12\r\n\x05index\x18\x01 \x01(\x04\x12\x0c\n\x04term\x18\x02 \x01(\x04\x12\x13\n\x0blog_time_ms\x18\x03 \x01(\x04\x12\x0e\n\x06server\x18\x04 \x01(\t\x12\r\n\x05stale\x18\x05 \x01(\x08\x12\x0e\n\x06\x61ge_ms\x18\x06 \x01(\x04\x12\x10\n\x08replayed\x18\x07 \x01(\x08\"K\n\x0bReadOptions\x12)\n\x0b\x63onsistency\x18\x01 \x01(\x0e\x32\x14.weir.v1.Consistency\x12\x11\n\tmin_index\x18\x02 \x01(\x04\"5\n\x08Position\x12\n\n\x02ts\x18\x01 \x01(\x04\x12\x1d\n\x05stage\x18\x02 \x01(\x0e\x32\x0e.weir.v1.Stage\"H\n\x04Span\x12\r\n\x05start\x18\x01 \x01(\x0c\x12\x0b\n\x03\x65nd\x18\x02 \x01(\x0c\x12\x12\n\nstart_text\x18\x03 \x01(\t\x12\x10\n\x08\x65nd_text\x18\x04 \x01(\t\"\x1e\n\x06\x44igest\x12\t\n\x01\x61\x18\x01 \x01(\x06\x12\t\n\x01\x62\x18\x02 \x01(\x06\"R\n\nErrorParts\x12\x0f\n\x07summary\x18\x01 \x01(\t\x12\r\n\x05\x63\x61use\x18\x02 \x01(\t\x12\x11\n\tnext_step\x18\x03 \x01(\t\x12\x11\n\tstatement\x18\x04 \x01(\t\"\x92\x01\n\x07Refusal\x12\x0e\n\x06reason\x18\x01 \x01(\t\x12\x0f\n\x07message\x18\x02 \x01(\t\x12*\n\x05\x66\x61\x63ts\x18\x03 \x03(\x0b\x32\x1b.weir.v1.Refusal.FactsEntry\x12\x0c\n\x04\x63ode\x18\x04 \x01(\x05\x1a,\n\nFactsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"#\n\x03Key\x12\x0e\n\x06values\x18\x01 \x03(\t\x12\x0c\n\x04text\x18\x02 \x01(\t\"t\n\x07Problem\x12\x0e\n\x06reason\x18\x01 \x01(\t\x12*\n\x08severity\x18\x02 \x01(\x0e\x32\x18.weir.v1.ProblemSeverity\x12\x0e\n\x06\x64\x65tail\x18\x03 \x01(\t\x12\x0e\n\x06remedy\x18\x04 \x01(\t\x12\r\n\x05table\x18\x05 \x01(\t*_\n\x0b\x43onsistency\x12\x1b\n\x17\x43ONSISTENCY_UNSPECIFIED\x10\x00\x12\x1c\n\x18\x43ONSISTENCY_LINEARIZABLE\x10\x01\x12\x15\n\x11\x43ONSISTENCY_STALE\x10\x02*c\n\x05Stage\x12\x15\n\x11STAGE_UNSPECIFIED\x10\x00\x12\x0e\n\nSTAGE_NONE\x10\x01\x12\x0e\n\nSTAGE_ROWS\x10\x02\x12\r\n\tSTAGE_DDL\x10\x03\x12\x14\n\x10STAGE_SYNC_POINT\x10\x04*m\n\x0fProblemSeverity\x12 \n\x1cPROBLEM_SEVERITY_UNSPECIFIED\x10\x00\x12\x1a\n\x16PROBLEM_SEVERITY_ERROR\x10\x01\x12\x1c\n\x18PROBLEM_SEVERITY_WARNING\x10\x02\x42\x30Z.github.com/weir-project/weir/api/weirv1;weirv1b\x06proto3')
 
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, globals())
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'weir.v1.common_pb2', globals())
@@ -23,32 +23,32 @@ if _descriptor._USE_C_DESCRIPTORS == False:
   DESCRIPTOR._serialized_options = b'Z.github.com/weir-project/weir/api/weirv1;weirv1'
   _REFUSAL_FACTSENTRY._options = None
   _REFUSAL_FACTSENTRY._serialized_options = b'8\001'
-  _CONSISTENCY._serialized_start=888
-  _CONSISTENCY._serialized_end=983
-  _STAGE._serialized_start=985
-  _STAGE._serialized_end=1084
-  _PROBLEMSEVERITY._serialized_start=1086
-  _PROBLEMSEVERITY._serialized_end=1195
+  _CONSISTENCY._serialized_start=908
+  _CONSISTENCY._serialized_end=1003
+  _STAGE._serialized_start=1005
+  _STAGE._serialized_end=1104
+  _PROBLEMSEVERITY._serialized_start=1106
+  _PROBLEMSEVERITY._serialized_end=1215
   _REQUESTHEADER._serialized_start=33
-  _REQUESTHEADER._serialized_end=126
-  _RESPONSEHEADER._serialized_start=129
-  _RESPONSEHEADER._serialized_end=260
-  _READOPTIONS._serialized_start=262
-  _READOPTIONS._serialized_end=337
-  _POSITION._serialized_start=339
-  _POSITION._serialized_end=392
-  _SPAN._serialized_start=394
-  _SPAN._serialized_end=466
-  _DIGEST._serialized_start=468
-  _DIGEST._serialized_end=498
-  _ERRORPARTS._serialized_start=500
-  _ERRORPARTS._serialized_end=582
-  _REFUSAL._serialized_start=585
-  _REFUSAL._serialized_end=731
-  _REFUSAL_FACTSENTRY._serialized_start=687
-  _REFUSAL_FACTSENTRY._serialized_end=731
-  _KEY._serialized_start=733
-  _KEY._serialized_end=768
-  _PROBLEM._serialized_start=770
-  _PROBLEM._serialized_end=886
+  _REQUESTHEADER._serialized_end=146
+  _RESPONSEHEADER._serialized_start=149
+  _RESPONSEHEADER._serialized_end=280
+  _READOPTIONS._serialized_start=282
+  _READOPTIONS._serialized_end=357
+  _POSITION._serialized_start=359
+  _POSITION._serialized_end=412
+  _SPAN._serialized_start=414
+  _SPAN._serialized_end=486
+  _DIGEST._serialized_start=488
+  _DIGEST._serialized_end=518
+  _ERRORPARTS._serialized_start=520
+  _ERRORPARTS._serialized_end=602
+  _REFUSAL._serialized_start=605
+  _REFUSAL._serialized_end=751
+  _REFUSAL_FACTSENTRY._serialized_start=707
+  _REFUSAL_FACTSENTRY._serialized_end=751
+  _KEY._serialized_start=753
+  _KEY._serialized_end=788
+  _PROBLEM._serialized_start=790
+  _PROBLEM._serialized_end=906
 # @@protoc_insertion_point(module_scope)

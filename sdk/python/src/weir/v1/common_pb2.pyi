@@ -95,16 +95,18 @@ class Refusal(_message.Message):
     def __init__(self, reason: _Optional[str] = ..., message: _Optional[str] = ..., facts: _Optional[_Mapping[str, str]] = ..., code: _Optional[int] = ...) -> None: ...
 
 class RequestHeader(_message.Message):
-    __slots__ = ["by", "fingerprint", "request_id", "request_time_ms"]
+    __slots__ = ["by", "fingerprint", "request_id", "request_time_ms", "seen_index"]
     BY_FIELD_NUMBER: _ClassVar[int]
     FINGERPRINT_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
     REQUEST_TIME_MS_FIELD_NUMBER: _ClassVar[int]
+    SEEN_INDEX_FIELD_NUMBER: _ClassVar[int]
     by: str
     fingerprint: str
     request_id: str
     request_time_ms: int
-    def __init__(self, request_id: _Optional[str] = ..., request_time_ms: _Optional[int] = ..., by: _Optional[str] = ..., fingerprint: _Optional[str] = ...) -> None: ...
+    seen_index: int
+    def __init__(self, request_id: _Optional[str] = ..., request_time_ms: _Optional[int] = ..., by: _Optional[str] = ..., fingerprint: _Optional[str] = ..., seen_index: _Optional[int] = ...) -> None: ...
 
 class ResponseHeader(_message.Message):
     __slots__ = ["age_ms", "index", "log_time_ms", "replayed", "server", "stale", "term"]

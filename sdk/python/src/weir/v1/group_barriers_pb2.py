@@ -15,7 +15,7 @@ from weir.v1 import barriers_pb2 as weir_dot_v1_dot_barriers__pb2
 from weir.v1 import common_pb2 as weir_dot_v1_dot_common__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1cweir/v1/group_barriers.proto\x12\x07weir.v1\x1a\x16weir/v1/barriers.proto\x1a\x14weir/v1/common.proto\"\xce\x04\n\x0cGroupBarrier\x12\r\n\x05group\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0e\n\x06number\x18\x03 \x01(\x04\x12)\n\x05state\x18\x04 \x01(\x0e\x32\x1a.weir.v1.GroupBarrierState\x12\"\n\x08\x61rrivals\x18\x05 \x03(\x0b\x32\x10.weir.v1.Arrival\x12\x30\n\x0f\x61rrivals_status\x18\x06 \x01(\x0e\x32\x17.weir.v1.ArrivalsStatus\x12\x0e\n\x06shards\x18\x07 \x01(\r\x12\x0f\n\x07\x61rrived\x18\x08 \x01(\r\x12&\n\x07missing\x18\t \x03(\x0b\x32\x15.weir.v1.MissingShard\x12\x11\n\twaits_for\x18\n \x01(\t\x12$\n\x05\x61\x63tor\x18\x0b \x01(\x0b\x32\x15.weir.v1.BarrierActor\x12\r\n\x05\x62\x65gun\x18\x0c \x01(\x08\x12\x11\n\tcanceling\x18\r \x01(\x08\x12\x14\n\x0c\x63\x61ncel_cause\x18\x0e \x01(\t\x12\x14\n\x0crequested_by\x18\x0f \x01(\t\x12\x17\n\x0f\x66ound_in_stream\x18\x10 \x01(\x08\x12\x11\n\topened_at\x18\x11 \x01(\x04\x12\x10\n\x08\x65nded_at\x18\x12 \x01(\x04\x12\x16\n\x0eopened_unix_ms\x18\x13 \x01(\x03\x12\x0f\n\x07open_ms\x18\x14 \x01(\x04\x12\x12\n\ntimeout_ms\x18\x15 \x01(\x04\x12\x1c\n\x14\x65nded_before_request\x18\x16 \x01(\x08\x12\x13\n\x0b\x63\x61ncel_code\x18\x17 \x01(\t\x12\x12\n\ncheckpoint\x18\x18 \x01(\x08\"X\n\x0cMissingShard\x12\r\n\x05shard\x18\x01 \x01(\t\x12\x0c\n\x04node\x18\x02 \x01(\t\x12\x0b\n\x03why\x18\x03 \x01(\t\x12\x0e\n\x06reason\x18\x04 \x01(\t\x12\x0e\n\x06\x64\x65tail\x18\x05 \x01(\t\"P\n\x0c\x42\x61rrierActor\x12\r\n\x05shard\x18\x01 \x01(\t\x12\x0c\n\x04node\x18\x02 \x01(\t\x12\x12\n\nrunning_ms\x18\x03 \x01(\x04\x12\x0f\n\x07\x66\x61ilure\x18\x04 \x01(\t\"a\n\x0fWatermarkHolder\x12\r\n\x05shard\x18\x01 \x01(\t\x12\x0c\n\x04node\x18\x02 \x01(\t\x12\x0b\n\x03why\x18\x03 \x01(\t\x12\x0e\n\x06\x64\x65tail\x18\x04 \x01(\t\x12\x14\n\x0cunchanged_ms\x18\x05 \x01(\x04\"\x84\x01\n\x15RequestBarrierRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\r\n\x05group\x18\x02 \x01(\t\x12\x0c\n\x04name\x18\x03 \x01(\t\x12\x12\n\ntimeout_ms\x18\x04 \x01(\x04\x12\x12\n\ncheckpoint\x18\x05 \x01(\x08\"i\n\x16RequestBarrierResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12&\n\x07\x62\x61rrier\x18\x02 \x01(\x0b\x32\x15.weir.v1.GroupBarrier\"z\n\x16GetGroupBarrierRequest\x12\"\n\x04read\x18\x01 \x01(\x0b\x32\x14.weir.v1.ReadOptions\x12\r\n\x05group\x18\x02 \x01(\t\x12\x0c\n\x04name\x18\x03 \x01(\t\x12\x0f\n\x07wait_ms\x18\x04 \x01(\r\x12\x0e\n\x06number\x18\x05 \x01(\x04\"j\n\x17GetGroupBarrierResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12&\n\x07\x62\x61rrier\x18\x02 \x01(\x0b\x32\x15.weir.v1.GroupBarrier\"M\n\x18ListGroupBarriersRequest\x12\"\n\x04read\x18\x01 \x01(\x0b\x32\x14.weir.v1.ReadOptions\x12\r\n\x05group\x18\x02 \x01(\t\"m\n\x19ListGroupBarriersResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\'\n\x08\x62\x61rriers\x18\x02 \x03(\x0b\x32\x15.weir.v1.GroupBarrier\"j\n\x14\x43\x61ncelBarrierRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\r\n\x05group\x18\x02 \x01(\t\x12\x0c\n\x04name\x18\x03 \x01(\t\x12\r\n\x05\x66orce\x18\x04 \x01(\x08\"h\n\x15\x43\x61ncelBarrierResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12&\n\x07\x62\x61rrier\x18\x02 \x01(\x0b\x32\x15.weir.v1.GroupBarrier\"k\n\x13GetWatermarkRequest\x12\"\n\x04read\x18\x01 \x01(\x0b\x32\x14.weir.v1.ReadOptions\x12\r\n\x05group\x18\x02 \x01(\t\x12\x10\n\x08\x61t_least\x18\x03 \x01(\x03\x12\x0f\n\x07wait_ms\x18\x04 \x01(\r\"|\n\x14GetWatermarkResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x11\n\twatermark\x18\x02 \x01(\x03\x12(\n\x06holder\x18\x03 \x01(\x0b\x32\x18.weir.v1.WatermarkHolder*\xc1\x01\n\x11GroupBarrierState\x12#\n\x1fGROUP_BARRIER_STATE_UNSPECIFIED\x10\x00\x12\"\n\x1eGROUP_BARRIER_STATE_COLLECTING\x10\x01\x12\x1e\n\x1aGROUP_BARRIER_STATE_ACTING\x10\x02\x12!\n\x1dGROUP_BARRIER_STATE_COMPLETED\x10\x03\x12 \n\x1cGROUP_BARRIER_STATE_CANCELED\x10\x04*\x8a\x01\n\x0e\x41rrivalsStatus\x12\x1f\n\x1b\x41RRIVALS_STATUS_UNSPECIFIED\x10\x00\x12\x1c\n\x18\x41RRIVALS_STATUS_COMPLETE\x10\x01\x12\x1b\n\x17\x41RRIVALS_STATUS_EVICTED\x10\x02\x12\x1c\n\x18\x41RRIVALS_STATUS_WITHHELD\x10\x03\x42\x30Z.github.com/weir-project/weir/api/weirv1;weirv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1cweir/v1/group_barriers.proto\x12\x07weir.v1\x1a\x16weir/v1/barriers.proto\x1a\x14weir/v1/common.proto\"\xb3\x05\n\x0cGroupBarrier\x12\r\n\x05group\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0e\n\x06number\x18\x03 \x01(\x04\x12)\n\x05state\x18\x04 \x01(\x0e\x32\x1a.weir.v1.GroupBarrierState\x12\"\n\x08\x61rrivals\x18\x05 \x03(\x0b\x32\x10.weir.v1.Arrival\x12\x30\n\x0f\x61rrivals_status\x18\x06 \x01(\x0e\x32\x17.weir.v1.ArrivalsStatus\x12\x0e\n\x06shards\x18\x07 \x01(\r\x12\x0f\n\x07\x61rrived\x18\x08 \x01(\r\x12&\n\x07missing\x18\t \x03(\x0b\x32\x15.weir.v1.MissingShard\x12\x11\n\twaits_for\x18\n \x01(\t\x12$\n\x05\x61\x63tor\x18\x0b \x01(\x0b\x32\x15.weir.v1.BarrierActor\x12\r\n\x05\x62\x65gun\x18\x0c \x01(\x08\x12\x11\n\tcanceling\x18\r \x01(\x08\x12\x14\n\x0c\x63\x61ncel_cause\x18\x0e \x01(\t\x12\x14\n\x0crequested_by\x18\x0f \x01(\t\x12\x17\n\x0f\x66ound_in_stream\x18\x10 \x01(\x08\x12\x11\n\topened_at\x18\x11 \x01(\x04\x12\x10\n\x08\x65nded_at\x18\x12 \x01(\x04\x12\x16\n\x0eopened_unix_ms\x18\x13 \x01(\x03\x12\x0f\n\x07open_ms\x18\x14 \x01(\x04\x12\x12\n\ntimeout_ms\x18\x15 \x01(\x04\x12\x1c\n\x14\x65nded_before_request\x18\x16 \x01(\x08\x12\x13\n\x0b\x63\x61ncel_code\x18\x17 \x01(\t\x12\x12\n\ncheckpoint\x18\x18 \x01(\x08\x12)\n\nlast_actor\x18\x19 \x01(\x0b\x32\x15.weir.v1.BarrierActor\x12\x10\n\x08\x61ttempts\x18\x1a \x01(\x04\x12&\n\x06record\x18\x1b \x01(\x0b\x32\x16.weir.v1.BarrierRecord\"X\n\x0cMissingShard\x12\r\n\x05shard\x18\x01 \x01(\t\x12\x0c\n\x04node\x18\x02 \x01(\t\x12\x0b\n\x03why\x18\x03 \x01(\t\x12\x0e\n\x06reason\x18\x04 \x01(\t\x12\x0e\n\x06\x64\x65tail\x18\x05 \x01(\t\"_\n\x0c\x42\x61rrierActor\x12\r\n\x05shard\x18\x01 \x01(\t\x12\x0c\n\x04node\x18\x02 \x01(\t\x12\x12\n\nrunning_ms\x18\x03 \x01(\x04\x12\x0f\n\x07\x66\x61ilure\x18\x04 \x01(\t\x12\r\n\x05token\x18\x05 \x01(\x04\"a\n\x0fWatermarkHolder\x12\r\n\x05shard\x18\x01 \x01(\t\x12\x0c\n\x04node\x18\x02 \x01(\t\x12\x0b\n\x03why\x18\x03 \x01(\t\x12\x0e\n\x06\x64\x65tail\x18\x04 \x01(\t\x12\x14\n\x0cunchanged_ms\x18\x05 \x01(\x04\"\x84\x01\n\x15RequestBarrierRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\r\n\x05group\x18\x02 \x01(\t\x12\x0c\n\x04name\x18\x03 \x01(\t\x12\x12\n\ntimeout_ms\x18\x04 \x01(\x04\x12\x12\n\ncheckpoint\x18\x05 \x01(\x08\"i\n\x16RequestBarrierResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12&\n\x07\x62\x61rrier\x18\x02 \x01(\x0b\x32\x15.weir.v1.GroupBarrier\"\x8a\x01\n\x16GetGroupBarrierRequest\x12\"\n\x04read\x18\x01 \x01(\x0b\x32\x14.weir.v1.ReadOptions\x12\r\n\x05group\x18\x02 \x01(\t\x12\x0c\n\x04name\x18\x03 \x01(\t\x12\x0f\n\x07wait_ms\x18\x04 \x01(\r\x12\x0e\n\x06number\x18\x05 \x01(\x04\x12\x0e\n\x06record\x18\x06 \x01(\x08\"j\n\x17GetGroupBarrierResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12&\n\x07\x62\x61rrier\x18\x02 \x01(\x0b\x32\x15.weir.v1.GroupBarrier\"M\n\x18ListGroupBarriersRequest\x12\"\n\x04read\x18\x01 \x01(\x0b\x32\x14.weir.v1.ReadOptions\x12\r\n\x05group\x18\x02 \x01(\t\"m\n\x19ListGroupBarriersResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\'\n\x08\x62\x61rriers\x18\x02 \x03(\x0b\x32\x15.weir.v1.GroupBarrier\"j\n\x14\x43\x61ncelBarrierRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\r\n\x05group\x18\x02 \x01(\t\x12\x0c\n\x04name\x18\x03 \x01(\t\x12\r\n\x05\x66orce\x18\x04 \x01(\x08\"h\n\x15\x43\x61ncelBarrierResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12&\n\x07\x62\x61rrier\x18\x02 \x01(\x0b\x32\x15.weir.v1.GroupBarrier\"k\n\x13GetWatermarkRequest\x12\"\n\x04read\x18\x01 \x01(\x0b\x32\x14.weir.v1.ReadOptions\x12\r\n\x05group\x18\x02 \x01(\t\x12\x10\n\x08\x61t_least\x18\x03 \x01(\x03\x12\x0f\n\x07wait_ms\x18\x04 \x01(\r\"|\n\x14GetWatermarkResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x11\n\twatermark\x18\x02 \x01(\x03\x12(\n\x06holder\x18\x03 \x01(\x0b\x32\x18.weir.v1.WatermarkHolder*\xc1\x01\n\x11GroupBarrierState\x12#\n\x1fGROUP_BARRIER_STATE_UNSPECIFIED\x10\x00\x12\"\n\x1eGROUP_BARRIER_STATE_COLLECTING\x10\x01\x12\x1e\n\x1aGROUP_BARRIER_STATE_ACTING\x10\x02\x12!\n\x1dGROUP_BARRIER_STATE_COMPLETED\x10\x03\x12 \n\x1cGROUP_BARRIER_STATE_CANCELED\x10\x04*\x8a\x01\n\x0e\x41rrivalsStatus\x12\x1f\n\x1b\x41RRIVALS_STATUS_UNSPECIFIED\x10\x00\x12\x1c\n\x18\x41RRIVALS_STATUS_COMPLETE\x10\x01\x12\x1b\n\x17\x41RRIVALS_STATUS_EVICTED\x10\x02\x12\x1c\n\x18\x41RRIVALS_STATUS_WITHHELD\x10\x03\x42\x30Z.github.com/weir-project/weir/api/weirv1;weirv1b\x06proto3')
 
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, globals())
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'weir.v1.group_barriers_pb2', globals())
@@ -23,36 +23,36 @@ if _descriptor._USE_C_DESCRIPTORS == False:
 
   DESCRIPTOR._options = None
   DESCRIPTOR._serialized_options = b'Z.github.com/weir-project/weir/api/weirv1;weirv1'
-  _GROUPBARRIERSTATE._serialized_start=2065
-  _GROUPBARRIERSTATE._serialized_end=2258
-  _ARRIVALSSTATUS._serialized_start=2261
-  _ARRIVALSSTATUS._serialized_end=2399
+  _GROUPBARRIERSTATE._serialized_start=2198
+  _GROUPBARRIERSTATE._serialized_end=2391
+  _ARRIVALSSTATUS._serialized_start=2394
+  _ARRIVALSSTATUS._serialized_end=2532
   _GROUPBARRIER._serialized_start=88
-  _GROUPBARRIER._serialized_end=678
-  _MISSINGSHARD._serialized_start=680
-  _MISSINGSHARD._serialized_end=768
-  _BARRIERACTOR._serialized_start=770
-  _BARRIERACTOR._serialized_end=850
-  _WATERMARKHOLDER._serialized_start=852
-  _WATERMARKHOLDER._serialized_end=949
-  _REQUESTBARRIERREQUEST._serialized_start=952
-  _REQUESTBARRIERREQUEST._serialized_end=1084
-  _REQUESTBARRIERRESPONSE._serialized_start=1086
-  _REQUESTBARRIERRESPONSE._serialized_end=1191
-  _GETGROUPBARRIERREQUEST._serialized_start=1193
-  _GETGROUPBARRIERREQUEST._serialized_end=1315
-  _GETGROUPBARRIERRESPONSE._serialized_start=1317
-  _GETGROUPBARRIERRESPONSE._serialized_end=1423
-  _LISTGROUPBARRIERSREQUEST._serialized_start=1425
-  _LISTGROUPBARRIERSREQUEST._serialized_end=1502
-  _LISTGROUPBARRIERSRESPONSE._serialized_start=1504
-  _LISTGROUPBARRIERSRESPONSE._serialized_end=1613
-  _CANCELBARRIERREQUEST._serialized_start=1615
-  _CANCELBARRIERREQUEST._serialized_end=1721
-  _CANCELBARRIERRESPONSE._serialized_start=1723
-  _CANCELBARRIERRESPONSE._serialized_end=1827
-  _GETWATERMARKREQUEST._serialized_start=1829
-  _GETWATERMARKREQUEST._serialized_end=1936
-  _GETWATERMARKRESPONSE._serialized_start=1938
-  _GETWATERMARKRESPONSE._serialized_end=2062
+  _GROUPBARRIER._serialized_end=779
+  _MISSINGSHARD._serialized_start=781
+  _MISSINGSHARD._serialized_end=869
+  _BARRIERACTOR._serialized_start=871
+  _BARRIERACTOR._serialized_end=966
+  _WATERMARKHOLDER._serialized_start=968
+  _WATERMARKHOLDER._serialized_end=1065
+  _REQUESTBARRIERREQUEST._serialized_start=1068
+  _REQUESTBARRIERREQUEST._serialized_end=1200
+  _REQUESTBARRIERRESPONSE._serialized_start=1202
+  _REQUESTBARRIERRESPONSE._serialized_end=1307
+  _GETGROUPBARRIERREQUEST._serialized_start=1310
+  _GETGROUPBARRIERREQUEST._serialized_end=1448
+  _GETGROUPBARRIERRESPONSE._serialized_start=1450
+  _GETGROUPBARRIERRESPONSE._serialized_end=1556
+  _LISTGROUPBARRIERSREQUEST._serialized_start=1558
+  _LISTGROUPBARRIERSREQUEST._serialized_end=1635
+  _LISTGROUPBARRIERSRESPONSE._serialized_start=1637
+  _LISTGROUPBARRIERSRESPONSE._serialized_end=1746
+  _CANCELBARRIERREQUEST._serialized_start=1748
+  _CANCELBARRIERREQUEST._serialized_end=1854
+  _CANCELBARRIERRESPONSE._serialized_start=1856
+  _CANCELBARRIERRESPONSE._serialized_end=1960
+  _GETWATERMARKREQUEST._serialized_start=1962
+  _GETWATERMARKREQUEST._serialized_end=2069
+  _GETWATERMARKRESPONSE._serialized_start=2071
+  _GETWATERMARKRESPONSE._serialized_end=2195
 # @@protoc_insertion_point(module_scope)

@@ -18,16 +18,18 @@ GROUP_BARRIER_STATE_COMPLETED: GroupBarrierState
 GROUP_BARRIER_STATE_UNSPECIFIED: GroupBarrierState
 
 class BarrierActor(_message.Message):
-    __slots__ = ["failure", "node", "running_ms", "shard"]
+    __slots__ = ["failure", "node", "running_ms", "shard", "token"]
     FAILURE_FIELD_NUMBER: _ClassVar[int]
     NODE_FIELD_NUMBER: _ClassVar[int]
     RUNNING_MS_FIELD_NUMBER: _ClassVar[int]
     SHARD_FIELD_NUMBER: _ClassVar[int]
+    TOKEN_FIELD_NUMBER: _ClassVar[int]
     failure: str
     node: str
     running_ms: int
     shard: str
-    def __init__(self, shard: _Optional[str] = ..., node: _Optional[str] = ..., running_ms: _Optional[int] = ..., failure: _Optional[str] = ...) -> None: ...
+    token: int
+    def __init__(self, shard: _Optional[str] = ..., node: _Optional[str] = ..., running_ms: _Optional[int] = ..., failure: _Optional[str] = ..., token: _Optional[int] = ...) -> None: ...
 
 class CancelBarrierRequest(_message.Message):
     __slots__ = ["force", "group", "header", "name"]
@@ -50,18 +52,20 @@ class CancelBarrierResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., barrier: _Optional[_Union[GroupBarrier, _Mapping]] = ...) -> None: ...
 
 class GetGroupBarrierRequest(_message.Message):
-    __slots__ = ["group", "name", "number", "read", "wait_ms"]
+    __slots__ = ["group", "name", "number", "read", "record", "wait_ms"]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     READ_FIELD_NUMBER: _ClassVar[int]
+    RECORD_FIELD_NUMBER: _ClassVar[int]
     WAIT_MS_FIELD_NUMBER: _ClassVar[int]
     group: str
     name: str
     number: int
     read: _common_pb2.ReadOptions
+    record: bool
     wait_ms: int
-    def __init__(self, read: _Optional[_Union[_common_pb2.ReadOptions, _Mapping]] = ..., group: _Optional[str] = ..., name: _Optional[str] = ..., wait_ms: _Optional[int] = ..., number: _Optional[int] = ...) -> None: ...
+    def __init__(self, read: _Optional[_Union[_common_pb2.ReadOptions, _Mapping]] = ..., group: _Optional[str] = ..., name: _Optional[str] = ..., wait_ms: _Optional[int] = ..., number: _Optional[int] = ..., record: bool = ...) -> None: ...
 
 class GetGroupBarrierResponse(_message.Message):
     __slots__ = ["barrier", "header"]
@@ -94,11 +98,12 @@ class GetWatermarkResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., watermark: _Optional[int] = ..., holder: _Optional[_Union[WatermarkHolder, _Mapping]] = ...) -> None: ...
 
 class GroupBarrier(_message.Message):
-    __slots__ = ["actor", "arrivals", "arrivals_status", "arrived", "begun", "cancel_cause", "cancel_code", "canceling", "checkpoint", "ended_at", "ended_before_request", "found_in_stream", "group", "missing", "name", "number", "open_ms", "opened_at", "opened_unix_ms", "requested_by", "shards", "state", "timeout_ms", "waits_for"]
+    __slots__ = ["actor", "arrivals", "arrivals_status", "arrived", "attempts", "begun", "cancel_cause", "cancel_code", "canceling", "checkpoint", "ended_at", "ended_before_request", "found_in_stream", "group", "last_actor", "missing", "name", "number", "open_ms", "opened_at", "opened_unix_ms", "record", "requested_by", "shards", "state", "timeout_ms", "waits_for"]
     ACTOR_FIELD_NUMBER: _ClassVar[int]
     ARRIVALS_FIELD_NUMBER: _ClassVar[int]
     ARRIVALS_STATUS_FIELD_NUMBER: _ClassVar[int]
     ARRIVED_FIELD_NUMBER: _ClassVar[int]
+    ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
     BEGUN_FIELD_NUMBER: _ClassVar[int]
     CANCELING_FIELD_NUMBER: _ClassVar[int]
     CANCEL_CAUSE_FIELD_NUMBER: _ClassVar[int]
@@ -108,12 +113,14 @@ class GroupBarrier(_message.Message):
     ENDED_BEFORE_REQUEST_FIELD_NUMBER: _ClassVar[int]
     FOUND_IN_STREAM_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
+    LAST_ACTOR_FIELD_NUMBER: _ClassVar[int]
     MISSING_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     OPENED_AT_FIELD_NUMBER: _ClassVar[int]
     OPENED_UNIX_MS_FIELD_NUMBER: _ClassVar[int]
     OPEN_MS_FIELD_NUMBER: _ClassVar[int]
+    RECORD_FIELD_NUMBER: _ClassVar[int]
     REQUESTED_BY_FIELD_NUMBER: _ClassVar[int]
     SHARDS_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
@@ -123,6 +130,7 @@ class GroupBarrier(_message.Message):
     arrivals: _containers.RepeatedCompositeFieldContainer[_barriers_pb2.Arrival]
     arrivals_status: ArrivalsStatus
     arrived: int
+    attempts: int
     begun: bool
     cancel_cause: str
     cancel_code: str
@@ -132,18 +140,20 @@ class GroupBarrier(_message.Message):
     ended_before_request: bool
     found_in_stream: bool
     group: str
+    last_actor: BarrierActor
     missing: _containers.RepeatedCompositeFieldContainer[MissingShard]
     name: str
     number: int
     open_ms: int
     opened_at: int
     opened_unix_ms: int
+    record: _barriers_pb2.BarrierRecord
     requested_by: str
     shards: int
     state: GroupBarrierState
     timeout_ms: int
     waits_for: str
-    def __init__(self, group: _Optional[str] = ..., name: _Optional[str] = ..., number: _Optional[int] = ..., state: _Optional[_Union[GroupBarrierState, str]] = ..., arrivals: _Optional[_Iterable[_Union[_barriers_pb2.Arrival, _Mapping]]] = ..., arrivals_status: _Optional[_Union[ArrivalsStatus, str]] = ..., shards: _Optional[int] = ..., arrived: _Optional[int] = ..., missing: _Optional[_Iterable[_Union[MissingShard, _Mapping]]] = ..., waits_for: _Optional[str] = ..., actor: _Optional[_Union[BarrierActor, _Mapping]] = ..., begun: bool = ..., canceling: bool = ..., cancel_cause: _Optional[str] = ..., requested_by: _Optional[str] = ..., found_in_stream: bool = ..., opened_at: _Optional[int] = ..., ended_at: _Optional[int] = ..., opened_unix_ms: _Optional[int] = ..., open_ms: _Optional[int] = ..., timeout_ms: _Optional[int] = ..., ended_before_request: bool = ..., cancel_code: _Optional[str] = ..., checkpoint: bool = ...) -> None: ...
+    def __init__(self, group: _Optional[str] = ..., name: _Optional[str] = ..., number: _Optional[int] = ..., state: _Optional[_Union[GroupBarrierState, str]] = ..., arrivals: _Optional[_Iterable[_Union[_barriers_pb2.Arrival, _Mapping]]] = ..., arrivals_status: _Optional[_Union[ArrivalsStatus, str]] = ..., shards: _Optional[int] = ..., arrived: _Optional[int] = ..., missing: _Optional[_Iterable[_Union[MissingShard, _Mapping]]] = ..., waits_for: _Optional[str] = ..., actor: _Optional[_Union[BarrierActor, _Mapping]] = ..., begun: bool = ..., canceling: bool = ..., cancel_cause: _Optional[str] = ..., requested_by: _Optional[str] = ..., found_in_stream: bool = ..., opened_at: _Optional[int] = ..., ended_at: _Optional[int] = ..., opened_unix_ms: _Optional[int] = ..., open_ms: _Optional[int] = ..., timeout_ms: _Optional[int] = ..., ended_before_request: bool = ..., cancel_code: _Optional[str] = ..., checkpoint: bool = ..., last_actor: _Optional[_Union[BarrierActor, _Mapping]] = ..., attempts: _Optional[int] = ..., record: _Optional[_Union[_barriers_pb2.BarrierRecord, _Mapping]] = ...) -> None: ...
 
 class ListGroupBarriersRequest(_message.Message):
     __slots__ = ["group", "read"]

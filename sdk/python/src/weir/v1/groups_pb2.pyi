@@ -228,20 +228,22 @@ class ListGroupsResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., groups: _Optional[_Iterable[_Union[Group, _Mapping]]] = ..., next_page_token: _Optional[str] = ...) -> None: ...
 
 class ListShardsRequest(_message.Message):
-    __slots__ = ["group", "not_running", "page_size", "page_token", "read", "shard"]
+    __slots__ = ["group", "name_contains", "not_running", "page_size", "page_token", "read", "shard"]
     GROUP_FIELD_NUMBER: _ClassVar[int]
+    NAME_CONTAINS_FIELD_NUMBER: _ClassVar[int]
     NOT_RUNNING_FIELD_NUMBER: _ClassVar[int]
     PAGE_SIZE_FIELD_NUMBER: _ClassVar[int]
     PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
     READ_FIELD_NUMBER: _ClassVar[int]
     SHARD_FIELD_NUMBER: _ClassVar[int]
     group: str
+    name_contains: str
     not_running: bool
     page_size: int
     page_token: str
     read: _common_pb2.ReadOptions
     shard: str
-    def __init__(self, read: _Optional[_Union[_common_pb2.ReadOptions, _Mapping]] = ..., group: _Optional[str] = ..., page_size: _Optional[int] = ..., page_token: _Optional[str] = ..., not_running: bool = ..., shard: _Optional[str] = ...) -> None: ...
+    def __init__(self, read: _Optional[_Union[_common_pb2.ReadOptions, _Mapping]] = ..., group: _Optional[str] = ..., page_size: _Optional[int] = ..., page_token: _Optional[str] = ..., not_running: bool = ..., shard: _Optional[str] = ..., name_contains: _Optional[str] = ...) -> None: ...
 
 class ListShardsResponse(_message.Message):
     __slots__ = ["header", "next_page_token", "shards"]

@@ -15,7 +15,7 @@ from weir.v1 import common_pb2 as weir_dot_v1_dot_common__pb2
 from weir.v1 import overview_pb2 as weir_dot_v1_dot_overview__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x15weir/v1/history.proto\x12\x07weir.v1\x1a\x14weir/v1/common.proto\x1a\x16weir/v1/overview.proto\"\x9f\x02\n\x0cHistoryEvent\x12\x0f\n\x07unix_ms\x18\x01 \x01(\x03\x12\x0c\n\x04kind\x18\x02 \x01(\t\x12#\n\x08severity\x18\x03 \x01(\x0e\x32\x11.weir.v1.Severity\x12\x0e\n\x06reason\x18\x04 \x01(\t\x12\x0f\n\x07summary\x18\x05 \x01(\t\x12\r\n\x05\x63\x61use\x18\x06 \x01(\t\x12\x11\n\tnext_step\x18\x07 \x01(\t\x12\n\n\x02\x62y\x18\x08 \x01(\t\x12\x12\n\nchangefeed\x18\t \x01(\t\x12\r\n\x05group\x18\n \x01(\t\x12\r\n\x05table\x18\x0b \x01(\t\x12\x0c\n\x04node\x18\x0c \x01(\t\x12\x0e\n\x06server\x18\r \x01(\t\x12\r\n\x05index\x18\x0e \x01(\x04\x12\r\n\x05\x63ount\x18\x0f \x01(\r\x12\x0e\n\x06shards\x18\x10 \x03(\t\"\xe3\x01\n\x11ListEventsRequest\x12\"\n\x04read\x18\x01 \x01(\x0b\x32\x14.weir.v1.ReadOptions\x12\x15\n\rsince_unix_ms\x18\x02 \x01(\x03\x12\x15\n\runtil_unix_ms\x18\x03 \x01(\x03\x12\x12\n\nchangefeed\x18\x04 \x01(\t\x12\r\n\x05group\x18\x05 \x01(\t\x12\x0c\n\x04node\x18\x06 \x01(\t\x12\r\n\x05kinds\x18\x07 \x03(\t\x12\x15\n\ronly_problems\x18\x08 \x01(\x08\x12\x11\n\tpage_size\x18\t \x01(\r\x12\x12\n\npage_token\x18\n \x01(\t\"\x95\x01\n\x12ListEventsResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12%\n\x06\x65vents\x18\x02 \x03(\x0b\x32\x15.weir.v1.HistoryEvent\x12\x17\n\x0fnext_page_token\x18\x03 \x01(\t\x12\x16\n\x0eoldest_unix_ms\x18\x04 \x01(\x03\"\x88\x01\n\x11ListSeriesRequest\x12\"\n\x04read\x18\x01 \x01(\x0b\x32\x14.weir.v1.ReadOptions\x12\r\n\x05names\x18\x02 \x03(\t\x12\x15\n\rsince_unix_ms\x18\x03 \x01(\x03\x12\x15\n\runtil_unix_ms\x18\x04 \x01(\x03\x12\x12\n\nmax_points\x18\x05 \x01(\r\"\x99\x01\n\x06Series\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x13\n\x0blag_seconds\x18\x02 \x03(\x01\x12\x17\n\x0frows_per_second\x18\x03 \x03(\x01\x12\x1a\n\x12retained_wal_bytes\x18\x04 \x03(\x01\x12\x0e\n\x06shards\x18\x05 \x03(\x01\x12\x16\n\x0erunning_shards\x18\x06 \x03(\x01\x12\x0f\n\x07workers\x18\x07 \x03(\x01\"\x86\x01\n\x12ListSeriesResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x15\n\rstart_unix_ms\x18\x02 \x01(\x03\x12\x0f\n\x07step_ms\x18\x03 \x01(\x03\x12\x1f\n\x06series\x18\x04 \x03(\x0b\x32\x0f.weir.v1.Series\"7\n\x12PullHistoryRequest\x12\x0f\n\x07process\x18\x01 \x01(\t\x12\x10\n\x08sequence\x18\x02 \x01(\x04\"h\n\x13PullHistoryResponse\x12\x0f\n\x07\x63luster\x18\x01 \x01(\t\x12\x0f\n\x07process\x18\x02 \x01(\t\x12\x10\n\x08sequence\x18\x03 \x01(\x04\x12\x0f\n\x07records\x18\x04 \x01(\x0c\x12\x0c\n\x04more\x18\x05 \x01(\x08\x32\xe1\x01\n\x07History\x12\x45\n\nListEvents\x12\x1a.weir.v1.ListEventsRequest\x1a\x1b.weir.v1.ListEventsResponse\x12\x45\n\nListSeries\x12\x1a.weir.v1.ListSeriesRequest\x1a\x1b.weir.v1.ListSeriesResponse\x12H\n\x0bPullHistory\x12\x1b.weir.v1.PullHistoryRequest\x1a\x1c.weir.v1.PullHistoryResponseB0Z.github.com/weir-project/weir/api/weirv1;weirv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x15weir/v1/history.proto\x12\x07weir.v1\x1a\x14weir/v1/common.proto\x1a\x16weir/v1/overview.proto\"\xf2\x02\n\x0cHistoryEvent\x12\x0f\n\x07unix_ms\x18\x01 \x01(\x03\x12\x0c\n\x04kind\x18\x02 \x01(\t\x12#\n\x08severity\x18\x03 \x01(\x0e\x32\x11.weir.v1.Severity\x12\x0e\n\x06reason\x18\x04 \x01(\t\x12\x0f\n\x07summary\x18\x05 \x01(\t\x12\r\n\x05\x63\x61use\x18\x06 \x01(\t\x12\x11\n\tnext_step\x18\x07 \x01(\t\x12\n\n\x02\x62y\x18\x08 \x01(\t\x12\x12\n\nchangefeed\x18\t \x01(\t\x12\r\n\x05group\x18\n \x01(\t\x12\r\n\x05table\x18\x0b \x01(\t\x12\x0c\n\x04node\x18\x0c \x01(\t\x12\x0e\n\x06server\x18\r \x01(\t\x12\r\n\x05index\x18\x0e \x01(\x04\x12\r\n\x05\x63ount\x18\x0f \x01(\r\x12\x0e\n\x06shards\x18\x10 \x03(\t\x12\x13\n\x0bshard_count\x18\x11 \x01(\r\x12\x13\n\x0b\x66ormer_node\x18\x12 \x01(\t\x12\x0f\n\x07\x62\x61rrier\x18\x13 \x01(\t\x12\x16\n\x0e\x62\x61rrier_number\x18\x14 \x01(\x04\"\xe3\x01\n\x11ListEventsRequest\x12\"\n\x04read\x18\x01 \x01(\x0b\x32\x14.weir.v1.ReadOptions\x12\x15\n\rsince_unix_ms\x18\x02 \x01(\x03\x12\x15\n\runtil_unix_ms\x18\x03 \x01(\x03\x12\x12\n\nchangefeed\x18\x04 \x01(\t\x12\r\n\x05group\x18\x05 \x01(\t\x12\x0c\n\x04node\x18\x06 \x01(\t\x12\r\n\x05kinds\x18\x07 \x03(\t\x12\x15\n\ronly_problems\x18\x08 \x01(\x08\x12\x11\n\tpage_size\x18\t \x01(\r\x12\x12\n\npage_token\x18\n \x01(\t\"\x95\x01\n\x12ListEventsResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12%\n\x06\x65vents\x18\x02 \x03(\x0b\x32\x15.weir.v1.HistoryEvent\x12\x17\n\x0fnext_page_token\x18\x03 \x01(\t\x12\x16\n\x0eoldest_unix_ms\x18\x04 \x01(\x03\"\x88\x01\n\x11ListSeriesRequest\x12\"\n\x04read\x18\x01 \x01(\x0b\x32\x14.weir.v1.ReadOptions\x12\r\n\x05names\x18\x02 \x03(\t\x12\x15\n\rsince_unix_ms\x18\x03 \x01(\x03\x12\x15\n\runtil_unix_ms\x18\x04 \x01(\x03\x12\x12\n\nmax_points\x18\x05 \x01(\r\"\x99\x01\n\x06Series\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x13\n\x0blag_seconds\x18\x02 \x03(\x01\x12\x17\n\x0frows_per_second\x18\x03 \x03(\x01\x12\x1a\n\x12retained_wal_bytes\x18\x04 \x03(\x01\x12\x0e\n\x06shards\x18\x05 \x03(\x01\x12\x16\n\x0erunning_shards\x18\x06 \x03(\x01\x12\x0f\n\x07workers\x18\x07 \x03(\x01\"\x86\x01\n\x12ListSeriesResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x15\n\rstart_unix_ms\x18\x02 \x01(\x03\x12\x0f\n\x07step_ms\x18\x03 \x01(\x03\x12\x1f\n\x06series\x18\x04 \x03(\x0b\x32\x0f.weir.v1.Series\"7\n\x12PullHistoryRequest\x12\x0f\n\x07process\x18\x01 \x01(\t\x12\x10\n\x08sequence\x18\x02 \x01(\x04\"h\n\x13PullHistoryResponse\x12\x0f\n\x07\x63luster\x18\x01 \x01(\t\x12\x0f\n\x07process\x18\x02 \x01(\t\x12\x10\n\x08sequence\x18\x03 \x01(\x04\x12\x0f\n\x07records\x18\x04 \x01(\x0c\x12\x0c\n\x04more\x18\x05 \x01(\x08\x32\xe1\x01\n\x07History\x12\x45\n\nListEvents\x12\x1a.weir.v1.ListEventsRequest\x1a\x1b.weir.v1.ListEventsResponse\x12\x45\n\nListSeries\x12\x1a.weir.v1.ListSeriesRequest\x1a\x1b.weir.v1.ListSeriesResponse\x12H\n\x0bPullHistory\x12\x1b.weir.v1.PullHistoryRequest\x1a\x1c.weir.v1.PullHistoryResponseB0Z.github.com/weir-project/weir/api/weirv1;weirv1b\x06proto3')
 
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, globals())
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'weir.v1.history_pb2', globals())
@@ -24,21 +24,21 @@ if _descriptor._USE_C_DESCRIPTORS == False:
   DESCRIPTOR._options = None
   DESCRIPTOR._serialized_options = b'Z.github.com/weir-project/weir/api/weirv1;weirv1'
   _HISTORYEVENT._serialized_start=81
-  _HISTORYEVENT._serialized_end=368
-  _LISTEVENTSREQUEST._serialized_start=371
-  _LISTEVENTSREQUEST._serialized_end=598
-  _LISTEVENTSRESPONSE._serialized_start=601
-  _LISTEVENTSRESPONSE._serialized_end=750
-  _LISTSERIESREQUEST._serialized_start=753
-  _LISTSERIESREQUEST._serialized_end=889
-  _SERIES._serialized_start=892
-  _SERIES._serialized_end=1045
-  _LISTSERIESRESPONSE._serialized_start=1048
-  _LISTSERIESRESPONSE._serialized_end=1182
-  _PULLHISTORYREQUEST._serialized_start=1184
-  _PULLHISTORYREQUEST._serialized_end=1239
-  _PULLHISTORYRESPONSE._serialized_start=1241
-  _PULLHISTORYRESPONSE._serialized_end=1345
-  _HISTORY._serialized_start=1348
-  _HISTORY._serialized_end=1573
+  _HISTORYEVENT._serialized_end=451
+  _LISTEVENTSREQUEST._serialized_start=454
+  _LISTEVENTSREQUEST._serialized_end=681
+  _LISTEVENTSRESPONSE._serialized_start=684
+  _LISTEVENTSRESPONSE._serialized_end=833
+  _LISTSERIESREQUEST._serialized_start=836
+  _LISTSERIESREQUEST._serialized_end=972
+  _SERIES._serialized_start=975
+  _SERIES._serialized_end=1128
+  _LISTSERIESRESPONSE._serialized_start=1131
+  _LISTSERIESRESPONSE._serialized_end=1265
+  _PULLHISTORYREQUEST._serialized_start=1267
+  _PULLHISTORYREQUEST._serialized_end=1322
+  _PULLHISTORYRESPONSE._serialized_start=1324
+  _PULLHISTORYRESPONSE._serialized_end=1428
+  _HISTORY._serialized_start=1431
+  _HISTORY._serialized_end=1656
 # @@protoc_insertion_point(module_scope)

@@ -8,11 +8,14 @@ from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Map
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class HistoryEvent(_message.Message):
-    __slots__ = ["by", "cause", "changefeed", "count", "group", "index", "kind", "next_step", "node", "reason", "server", "severity", "shards", "summary", "table", "unix_ms"]
+    __slots__ = ["barrier", "barrier_number", "by", "cause", "changefeed", "count", "former_node", "group", "index", "kind", "next_step", "node", "reason", "server", "severity", "shard_count", "shards", "summary", "table", "unix_ms"]
+    BARRIER_FIELD_NUMBER: _ClassVar[int]
+    BARRIER_NUMBER_FIELD_NUMBER: _ClassVar[int]
     BY_FIELD_NUMBER: _ClassVar[int]
     CAUSE_FIELD_NUMBER: _ClassVar[int]
     CHANGEFEED_FIELD_NUMBER: _ClassVar[int]
     COUNT_FIELD_NUMBER: _ClassVar[int]
+    FORMER_NODE_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
     KIND_FIELD_NUMBER: _ClassVar[int]
@@ -22,13 +25,17 @@ class HistoryEvent(_message.Message):
     SERVER_FIELD_NUMBER: _ClassVar[int]
     SEVERITY_FIELD_NUMBER: _ClassVar[int]
     SHARDS_FIELD_NUMBER: _ClassVar[int]
+    SHARD_COUNT_FIELD_NUMBER: _ClassVar[int]
     SUMMARY_FIELD_NUMBER: _ClassVar[int]
     TABLE_FIELD_NUMBER: _ClassVar[int]
     UNIX_MS_FIELD_NUMBER: _ClassVar[int]
+    barrier: str
+    barrier_number: int
     by: str
     cause: str
     changefeed: str
     count: int
+    former_node: str
     group: str
     index: int
     kind: str
@@ -37,11 +44,12 @@ class HistoryEvent(_message.Message):
     reason: str
     server: str
     severity: _overview_pb2.Severity
+    shard_count: int
     shards: _containers.RepeatedScalarFieldContainer[str]
     summary: str
     table: str
     unix_ms: int
-    def __init__(self, unix_ms: _Optional[int] = ..., kind: _Optional[str] = ..., severity: _Optional[_Union[_overview_pb2.Severity, str]] = ..., reason: _Optional[str] = ..., summary: _Optional[str] = ..., cause: _Optional[str] = ..., next_step: _Optional[str] = ..., by: _Optional[str] = ..., changefeed: _Optional[str] = ..., group: _Optional[str] = ..., table: _Optional[str] = ..., node: _Optional[str] = ..., server: _Optional[str] = ..., index: _Optional[int] = ..., count: _Optional[int] = ..., shards: _Optional[_Iterable[str]] = ...) -> None: ...
+    def __init__(self, unix_ms: _Optional[int] = ..., kind: _Optional[str] = ..., severity: _Optional[_Union[_overview_pb2.Severity, str]] = ..., reason: _Optional[str] = ..., summary: _Optional[str] = ..., cause: _Optional[str] = ..., next_step: _Optional[str] = ..., by: _Optional[str] = ..., changefeed: _Optional[str] = ..., group: _Optional[str] = ..., table: _Optional[str] = ..., node: _Optional[str] = ..., server: _Optional[str] = ..., index: _Optional[int] = ..., count: _Optional[int] = ..., shards: _Optional[_Iterable[str]] = ..., shard_count: _Optional[int] = ..., former_node: _Optional[str] = ..., barrier: _Optional[str] = ..., barrier_number: _Optional[int] = ...) -> None: ...
 
 class ListEventsRequest(_message.Message):
     __slots__ = ["changefeed", "group", "kinds", "node", "only_problems", "page_size", "page_token", "read", "since_unix_ms", "until_unix_ms"]

@@ -15,7 +15,7 @@ from weir.v1 import common_pb2 as weir_dot_v1_dot_common__pb2
 from weir.v1 import tables_pb2 as weir_dot_v1_dot_tables__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1bweir/v1/verifications.proto\x12\x07weir.v1\x1a\x14weir/v1/common.proto\x1a\x14weir/v1/tables.proto\"\x7f\n\x15WaitChangefeedRequest\x12\"\n\x04read\x18\x01 \x01(\x0b\x32\x14.weir.v1.ReadOptions\x12\x0c\n\x04name\x18\x02 \x01(\t\x12#\n\x08position\x18\x03 \x01(\x0b\x32\x11.weir.v1.Position\x12\x0f\n\x07wait_ms\x18\x04 \x01(\r\"\x8a\x01\n\x16WaitChangefeedResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12#\n\x08position\x18\x02 \x01(\x0b\x32\x11.weir.v1.Position\x12\x0f\n\x07reached\x18\x03 \x01(\x08\x12\x11\n\twaits_for\x18\x04 \x01(\t\"\x98\x01\n\x17VerifyChangefeedRequest\x12\"\n\x04read\x18\x01 \x01(\x0b\x32\x14.weir.v1.ReadOptions\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\n\n\x02id\x18\x03 \x01(\t\x12\x0e\n\x06tables\x18\x04 \x03(\t\x12\x0e\n\x06repair\x18\x05 \x01(\x08\x12\x0f\n\x07wait_ms\x18\x06 \x01(\r\x12\x0e\n\x06\x63\x61ncel\x18\x07 \x01(\x08\"\xea\x01\n\x18VerifyChangefeedResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x0c\n\x04\x64one\x18\x02 \x01(\x08\x12\x0c\n\x04rows\x18\x03 \x01(\x04\x12\x16\n\x0e\x65stimated_rows\x18\x04 \x01(\x04\x12\r\n\x05total\x18\x05 \x01(\r\x12\r\n\x05\x65qual\x18\x06 \x01(\r\x12\x11\n\tdifferent\x18\x07 \x01(\r\x12\x14\n\x0cnot_compared\x18\x08 \x01(\r\x12*\n\x06tables\x18\t \x03(\x0b\x32\x1a.weir.v1.TableVerification\"\xc1\x02\n\x11TableVerification\x12 \n\x05table\x18\x01 \x01(\x0b\x32\x11.weir.v1.TableRef\x12&\n\x07verdict\x18\x02 \x01(\x0e\x32\x15.weir.v1.TableVerdict\x12\x0c\n\x04rows\x18\x03 \x01(\x04\x12\x16\n\x0e\x65stimated_rows\x18\x04 \x01(\x04\x12\x0f\n\x07missing\x18\x05 \x01(\x04\x12\r\n\x05\x65xtra\x18\x06 \x01(\x04\x12\x0f\n\x07\x63hanged\x18\x07 \x01(\x04\x12\x11\n\tundecided\x18\x08 \x01(\x04\x12+\n\x0b\x64ifferences\x18\t \x03(\x0b\x32\x16.weir.v1.RowDifference\x12\x0e\n\x06reason\x18\n \x01(\t\x12\x0e\n\x06\x64\x65tail\x18\x0b \x01(\t\x12\x15\n\rrepaired_rows\x18\x0c \x01(\x04\x12\x14\n\x0c\x63opied_again\x18\r \x01(\x08\"C\n\rRowDifference\x12%\n\x04kind\x18\x01 \x01(\x0e\x32\x17.weir.v1.DifferenceKind\x12\x0b\n\x03key\x18\x02 \x01(\t\"e\n\x1bScheduleVerificationRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x10\n\x08\x65very_ms\x18\x03 \x01(\x04\"G\n\x1cScheduleVerificationResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\"V\n\x12VerificationStatus\x12\x10\n\x08\x65very_ms\x18\x01 \x01(\x04\x12\x18\n\x10\x66inished_unix_ms\x18\x02 \x01(\x03\x12\x14\n\x0cnot_compared\x18\x03 \x01(\r*\x83\x01\n\x0cTableVerdict\x12\x1d\n\x19TABLE_VERDICT_UNSPECIFIED\x10\x00\x12\x17\n\x13TABLE_VERDICT_EQUAL\x10\x01\x12\x1b\n\x17TABLE_VERDICT_DIFFERENT\x10\x02\x12\x1e\n\x1aTABLE_VERDICT_NOT_COMPARED\x10\x03*\xa5\x01\n\x0e\x44ifferenceKind\x12\x1f\n\x1b\x44IFFERENCE_KIND_UNSPECIFIED\x10\x00\x12\x1b\n\x17\x44IFFERENCE_KIND_MISSING\x10\x01\x12\x19\n\x15\x44IFFERENCE_KIND_EXTRA\x10\x02\x12\x1b\n\x17\x44IFFERENCE_KIND_CHANGED\x10\x03\x12\x1d\n\x19\x44IFFERENCE_KIND_UNDECIDED\x10\x04\x32\xa0\x02\n\rVerifications\x12Q\n\x0eWaitChangefeed\x12\x1e.weir.v1.WaitChangefeedRequest\x1a\x1f.weir.v1.WaitChangefeedResponse\x12W\n\x10VerifyChangefeed\x12 .weir.v1.VerifyChangefeedRequest\x1a!.weir.v1.VerifyChangefeedResponse\x12\x63\n\x14ScheduleVerification\x12$.weir.v1.ScheduleVerificationRequest\x1a%.weir.v1.ScheduleVerificationResponseB0Z.github.com/weir-project/weir/api/weirv1;weirv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1bweir/v1/verifications.proto\x12\x07weir.v1\x1a\x14weir/v1/common.proto\x1a\x14weir/v1/tables.proto\"\x7f\n\x15WaitChangefeedRequest\x12\"\n\x04read\x18\x01 \x01(\x0b\x32\x14.weir.v1.ReadOptions\x12\x0c\n\x04name\x18\x02 \x01(\t\x12#\n\x08position\x18\x03 \x01(\x0b\x32\x11.weir.v1.Position\x12\x0f\n\x07wait_ms\x18\x04 \x01(\r\"\x8a\x01\n\x16WaitChangefeedResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12#\n\x08position\x18\x02 \x01(\x0b\x32\x11.weir.v1.Position\x12\x0f\n\x07reached\x18\x03 \x01(\x08\x12\x11\n\twaits_for\x18\x04 \x01(\t\"\xac\x01\n\x17VerifyChangefeedRequest\x12\"\n\x04read\x18\x01 \x01(\x0b\x32\x14.weir.v1.ReadOptions\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\n\n\x02id\x18\x03 \x01(\t\x12\x0e\n\x06tables\x18\x04 \x03(\t\x12\x0e\n\x06repair\x18\x05 \x01(\x08\x12\x0f\n\x07wait_ms\x18\x06 \x01(\r\x12\x0e\n\x06\x63\x61ncel\x18\x07 \x01(\x08\x12\x12\n\nseen_index\x18\x08 \x01(\x04\"\xea\x01\n\x18VerifyChangefeedResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\x12\x0c\n\x04\x64one\x18\x02 \x01(\x08\x12\x0c\n\x04rows\x18\x03 \x01(\x04\x12\x16\n\x0e\x65stimated_rows\x18\x04 \x01(\x04\x12\r\n\x05total\x18\x05 \x01(\r\x12\r\n\x05\x65qual\x18\x06 \x01(\r\x12\x11\n\tdifferent\x18\x07 \x01(\r\x12\x14\n\x0cnot_compared\x18\x08 \x01(\r\x12*\n\x06tables\x18\t \x03(\x0b\x32\x1a.weir.v1.TableVerification\"\xc1\x02\n\x11TableVerification\x12 \n\x05table\x18\x01 \x01(\x0b\x32\x11.weir.v1.TableRef\x12&\n\x07verdict\x18\x02 \x01(\x0e\x32\x15.weir.v1.TableVerdict\x12\x0c\n\x04rows\x18\x03 \x01(\x04\x12\x16\n\x0e\x65stimated_rows\x18\x04 \x01(\x04\x12\x0f\n\x07missing\x18\x05 \x01(\x04\x12\r\n\x05\x65xtra\x18\x06 \x01(\x04\x12\x0f\n\x07\x63hanged\x18\x07 \x01(\x04\x12\x11\n\tundecided\x18\x08 \x01(\x04\x12+\n\x0b\x64ifferences\x18\t \x03(\x0b\x32\x16.weir.v1.RowDifference\x12\x0e\n\x06reason\x18\n \x01(\t\x12\x0e\n\x06\x64\x65tail\x18\x0b \x01(\t\x12\x15\n\rrepaired_rows\x18\x0c \x01(\x04\x12\x14\n\x0c\x63opied_again\x18\r \x01(\x08\"C\n\rRowDifference\x12%\n\x04kind\x18\x01 \x01(\x0e\x32\x17.weir.v1.DifferenceKind\x12\x0b\n\x03key\x18\x02 \x01(\t\"e\n\x1bScheduleVerificationRequest\x12&\n\x06header\x18\x01 \x01(\x0b\x32\x16.weir.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x10\n\x08\x65very_ms\x18\x03 \x01(\x04\"G\n\x1cScheduleVerificationResponse\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.weir.v1.ResponseHeader\"V\n\x12VerificationStatus\x12\x10\n\x08\x65very_ms\x18\x01 \x01(\x04\x12\x18\n\x10\x66inished_unix_ms\x18\x02 \x01(\x03\x12\x14\n\x0cnot_compared\x18\x03 \x01(\r*\x83\x01\n\x0cTableVerdict\x12\x1d\n\x19TABLE_VERDICT_UNSPECIFIED\x10\x00\x12\x17\n\x13TABLE_VERDICT_EQUAL\x10\x01\x12\x1b\n\x17TABLE_VERDICT_DIFFERENT\x10\x02\x12\x1e\n\x1aTABLE_VERDICT_NOT_COMPARED\x10\x03*\xa5\x01\n\x0e\x44ifferenceKind\x12\x1f\n\x1b\x44IFFERENCE_KIND_UNSPECIFIED\x10\x00\x12\x1b\n\x17\x44IFFERENCE_KIND_MISSING\x10\x01\x12\x19\n\x15\x44IFFERENCE_KIND_EXTRA\x10\x02\x12\x1b\n\x17\x44IFFERENCE_KIND_CHANGED\x10\x03\x12\x1d\n\x19\x44IFFERENCE_KIND_UNDECIDED\x10\x04\x32\xa0\x02\n\rVerifications\x12Q\n\x0eWaitChangefeed\x12\x1e.weir.v1.WaitChangefeedRequest\x1a\x1f.weir.v1.WaitChangefeedResponse\x12W\n\x10VerifyChangefeed\x12 .weir.v1.VerifyChangefeedRequest\x1a!.weir.v1.VerifyChangefeedResponse\x12\x63\n\x14ScheduleVerification\x12$.weir.v1.ScheduleVerificationRequest\x1a%.weir.v1.ScheduleVerificationResponseB0Z.github.com/weir-project/weir/api/weirv1;weirv1b\x06proto3')
 
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, globals())
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'weir.v1.verifications_pb2', globals())
@@ -23,28 +23,28 @@ if _descriptor._USE_C_DESCRIPTORS == False:
 
   DESCRIPTOR._options = None
   DESCRIPTOR._serialized_options = b'Z.github.com/weir-project/weir/api/weirv1;weirv1'
-  _TABLEVERDICT._serialized_start=1404
-  _TABLEVERDICT._serialized_end=1535
-  _DIFFERENCEKIND._serialized_start=1538
-  _DIFFERENCEKIND._serialized_end=1703
+  _TABLEVERDICT._serialized_start=1424
+  _TABLEVERDICT._serialized_end=1555
+  _DIFFERENCEKIND._serialized_start=1558
+  _DIFFERENCEKIND._serialized_end=1723
   _WAITCHANGEFEEDREQUEST._serialized_start=84
   _WAITCHANGEFEEDREQUEST._serialized_end=211
   _WAITCHANGEFEEDRESPONSE._serialized_start=214
   _WAITCHANGEFEEDRESPONSE._serialized_end=352
   _VERIFYCHANGEFEEDREQUEST._serialized_start=355
-  _VERIFYCHANGEFEEDREQUEST._serialized_end=507
-  _VERIFYCHANGEFEEDRESPONSE._serialized_start=510
-  _VERIFYCHANGEFEEDRESPONSE._serialized_end=744
-  _TABLEVERIFICATION._serialized_start=747
-  _TABLEVERIFICATION._serialized_end=1068
-  _ROWDIFFERENCE._serialized_start=1070
-  _ROWDIFFERENCE._serialized_end=1137
-  _SCHEDULEVERIFICATIONREQUEST._serialized_start=1139
-  _SCHEDULEVERIFICATIONREQUEST._serialized_end=1240
-  _SCHEDULEVERIFICATIONRESPONSE._serialized_start=1242
-  _SCHEDULEVERIFICATIONRESPONSE._serialized_end=1313
-  _VERIFICATIONSTATUS._serialized_start=1315
-  _VERIFICATIONSTATUS._serialized_end=1401
-  _VERIFICATIONS._serialized_start=1706
-  _VERIFICATIONS._serialized_end=1994
+  _VERIFYCHANGEFEEDREQUEST._serialized_end=527
+  _VERIFYCHANGEFEEDRESPONSE._serialized_start=530
+  _VERIFYCHANGEFEEDRESPONSE._serialized_end=764
+  _TABLEVERIFICATION._serialized_start=767
+  _TABLEVERIFICATION._serialized_end=1088
+  _ROWDIFFERENCE._serialized_start=1090
+  _ROWDIFFERENCE._serialized_end=1157
+  _SCHEDULEVERIFICATIONREQUEST._serialized_start=1159
+  _SCHEDULEVERIFICATIONREQUEST._serialized_end=1260
+  _SCHEDULEVERIFICATIONRESPONSE._serialized_start=1262
+  _SCHEDULEVERIFICATIONRESPONSE._serialized_end=1333
+  _VERIFICATIONSTATUS._serialized_start=1335
+  _VERIFICATIONSTATUS._serialized_end=1421
+  _VERIFICATIONS._serialized_start=1726
+  _VERIFICATIONS._serialized_end=2014
 # @@protoc_insertion_point(module_scope)

@@ -82,12 +82,13 @@ class VerificationStatus(_message.Message):
     def __init__(self, every_ms: _Optional[int] = ..., finished_unix_ms: _Optional[int] = ..., not_compared: _Optional[int] = ...) -> None: ...
 
 class VerifyChangefeedRequest(_message.Message):
-    __slots__ = ["cancel", "id", "name", "read", "repair", "tables", "wait_ms"]
+    __slots__ = ["cancel", "id", "name", "read", "repair", "seen_index", "tables", "wait_ms"]
     CANCEL_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     READ_FIELD_NUMBER: _ClassVar[int]
     REPAIR_FIELD_NUMBER: _ClassVar[int]
+    SEEN_INDEX_FIELD_NUMBER: _ClassVar[int]
     TABLES_FIELD_NUMBER: _ClassVar[int]
     WAIT_MS_FIELD_NUMBER: _ClassVar[int]
     cancel: bool
@@ -95,9 +96,10 @@ class VerifyChangefeedRequest(_message.Message):
     name: str
     read: _common_pb2.ReadOptions
     repair: bool
+    seen_index: int
     tables: _containers.RepeatedScalarFieldContainer[str]
     wait_ms: int
-    def __init__(self, read: _Optional[_Union[_common_pb2.ReadOptions, _Mapping]] = ..., name: _Optional[str] = ..., id: _Optional[str] = ..., tables: _Optional[_Iterable[str]] = ..., repair: bool = ..., wait_ms: _Optional[int] = ..., cancel: bool = ...) -> None: ...
+    def __init__(self, read: _Optional[_Union[_common_pb2.ReadOptions, _Mapping]] = ..., name: _Optional[str] = ..., id: _Optional[str] = ..., tables: _Optional[_Iterable[str]] = ..., repair: bool = ..., wait_ms: _Optional[int] = ..., cancel: bool = ..., seen_index: _Optional[int] = ...) -> None: ...
 
 class VerifyChangefeedResponse(_message.Message):
     __slots__ = ["different", "done", "equal", "estimated_rows", "header", "not_compared", "rows", "tables", "total"]
