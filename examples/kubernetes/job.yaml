@@ -1,4 +1,4 @@
-# A singleton under weir run, in an image that does not contain Weir. docs/shards/kubernetes.md explains the settings.
+# A singleton under weir run, in an image that does not contain Weir. docs/shards/manage.md#workers-on-kubernetes explains the settings.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -1,4 +1,4 @@
-# The relay of examples/python/outbox.py. docs/shards/kubernetes.md explains the settings.
+# The relay of examples/python/outbox.py. docs/shards/manage.md#workers-on-kubernetes explains the settings.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -12,7 +12,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 )
 
-// The router looks up the key order-17. docs/shards/routing.md has its hash.
+// The router looks up the key order-17. docs/shards/services.md#find-a-keys-owner has its hash.
 const (
 	routedCount = 64
 	routedShard = "16"

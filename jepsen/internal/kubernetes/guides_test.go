@@ -30,7 +30,7 @@ type story struct {
 
 func TestGuides(t *testing.T) {
 	node := requireNode(t)
-	s := story{readGuides(t, "docs/operate/kubernetes.md", "docs/shards/kubernetes.md"), startOutbox(t, node)}
+	s := story{readGuides(t, "docs/operate/kubernetes.md", "docs/shards/manage.md"), startOutbox(t, node)}
 	delete(s.guides, "GitOps") // TestRenderedManifests runs it
 	namespace("shop").deleteAfter(t)
 	home.deleteAfter(t)
