@@ -14,26 +14,32 @@ import (
 	_ "modernc.org/sqlite"
 
 	"github.com/weir-project/weir/shards"
+	"github.com/weir-project/weir/shards/shardsql"
 )
 
-// The statement changes nothing once an owner with a higher token has written the row.
-const increment = `INSERT INTO counters VALUES ($1, $2, 1)
-	ON CONFLICT (shard) DO UPDATE SET token = $2, n = n + 1 WHERE token <= $2 RETURNING n`
+// increment commits only while this worker owns the shard.
+func increment(ctx context.Context, db *sql.DB, s *shards.Shard) error {
+	const upsert = "INSERT INTO counters VALUES ($1, 1) ON CONFLICT (shard) DO UPDATE SET n = n + 1 RETURNING n"
+	var n int
+	err := shardsql.Do(ctx, db, s, func(ctx context.Context, tx *sql.Tx) error {
+		return tx.QueryRowContext(ctx, upsert, s.Name()).Scan(&n)
+	})
+	if err == nil {
+		log.Printf("shard %s: wrote %d with token %d", s.Name(), n, s.Token())
+	}
+	return err
+}
 
 func count(ctx context.Context, db *sql.DB, s *shards.Shard) error {
-	for ctx.Err() == nil {
+	err := increment(ctx, db, s) // The first transaction stores the token, which shuts out earlier owners.
+	for err == nil && ctx.Err() == nil {
 		time.Sleep(time.Second) // stands for real work, during which the shard may be lost
-		var n int
-		switch err := db.QueryRowContext(context.WithoutCancel(ctx), increment, s.Name(), s.Token()).Scan(&n); {
-		case errors.Is(err, sql.ErrNoRows):
-			log.Printf("shard %s: the write with token %d was rejected", s.Name(), s.Token())
-		case err != nil:
-			return err
-		default:
-			log.Printf("shard %s: wrote %d with token %d", s.Name(), n, s.Token())
-		}
+		err = increment(ctx, db, s)
 	}
-	return nil
+	if errors.Is(err, shards.ErrNotOwner) {
+		log.Printf("shard %s: the write with token %d was rejected", s.Name(), s.Token())
+	}
+	return err
 }
 
 func main() {
@@ -45,10 +51,10 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	if _, err := db.ExecContext(ctx, "CREATE TABLE IF NOT EXISTS counters (shard PRIMARY KEY, token, n)"); err != nil {
+	if _, err := db.ExecContext(ctx, "CREATE TABLE IF NOT EXISTS counters (shard PRIMARY KEY, n)"); err != nil {
 		log.Fatal(err)
 	}
-	config := shards.Config{Group: "counter", Count: 2, Name: os.Args[1], Lease: 3 * time.Second}
+	config := shards.Config{Group: "counter", Count: 2, Name: os.Args[1], Lease: 3 * time.Second, ProgressDeadline: time.Minute}
 	err = shards.Run(ctx, config, func(ctx context.Context, s *shards.Shard) error { return count(ctx, db, s) })
 	if err != nil {
 		log.Fatal(err)
