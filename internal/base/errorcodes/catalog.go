@@ -411,7 +411,6 @@ var catalog = []section{
 			"The lag is above the changefeed's `--lag-threshold`.",
 			"Check the sink's load, and [find the slowest table](operate/alerts.md#weirchangefeedlagging).",
 		},
-		{"RESTORE_HOLD", "A restored cluster starts nothing until the leases of its former nodes have ended.", "Wait."},
 		{"TABLE_SKIPPED", "A table's changes are discarded.", "Follow its remedy in `weir changefeed get`."},
 		{
 			"TABLE_NOT_REPLICATED",
@@ -442,11 +441,6 @@ var catalog = []section{
 		{"DISPATCHER_NOT_RUNNING", "A dispatcher is unplaced, starting or stopping.", "If this lasts, run `weir dispatcher explain`."},
 		{"NO_LIVE_NODE", "Every node is down, fenced or draining.", "Start an agent, or clear a drain."},
 		{"NO_CAPABLE_NODE", "No node runs tasks, or supports both URI schemes.", "Start `weir agent`, or a suitable worker."},
-		{"TLS_CERT_EXPIRING", "A certificate that is in use expires soon.", "[Renew it](operate/certificates.md#renew-certificates)."},
-		{"TLS_CA_EXPIRING", "The CA expires soon.", "[Rotate it](operate/certificates.md#rotate-the-ca)."},
-		{"SERVER_API_UNREACHABLE", "A server takes part in Raft, but another cannot call its API.", "Check its address, DNS and the firewall."},
-		{"NODES_RELAYED", "Nodes reach the leader only through a follower.", "Check the network between them and the leader's API."},
-		{"SERVER_OUT_OF_FILES", "The leader has no file descriptors for new connections.", "Raise its limit of open files, and restart it."},
 		{"NODE_UNREACHABLE", "A node that owns dispatchers sends no heartbeats.", "Wait for it to expire."},
 		{
 			"CRASH_LOOP", "Nodes keep dying soon after they start a dispatcher, which backs off and counts toward `fail_after`.",
@@ -512,6 +506,12 @@ var catalog = []section{
 		},
 		{"EVICTION_FAILING", "A service has failed for 30 s to save the state of unused keys.", "Fix the error of its `Evict` function."},
 		{"REQUESTS_FAILING", "The requests of a [service's](shards/services.md#health) worker or shard fail.", "Read that worker's log."},
+		{"RESTORE_HOLD", "A restored cluster starts nothing until the leases of its former nodes have ended.", "Wait."},
+		{"TLS_CERT_EXPIRING", "A certificate that is in use expires soon.", "[Renew it](operate/certificates.md#renew-certificates)."},
+		{"TLS_CA_EXPIRING", "The CA expires soon.", "[Rotate it](operate/certificates.md#rotate-the-ca)."},
+		{"SERVER_API_UNREACHABLE", "A server takes part in Raft, but another cannot call its API.", "Check its address, DNS and the firewall."},
+		{"NODES_RELAYED", "Nodes reach the leader only through a follower.", "Check the network between them and the leader's API."},
+		{"SERVER_OUT_OF_FILES", "The leader has no file descriptors for new connections.", "Raise its limit of open files, and restart it."},
 		{"SERVER_UNREACHABLE", "A server does not respond.", "Restart it, or [replace it](operate/membership.md#replace-a-server)."},
 		{
 			"DATA_DIR_LOST",

@@ -461,7 +461,7 @@ func (s *stage) awaitProblem(code string) string {
 
 var pageLock sync.Mutex
 
-// requireOnPage compares the output that follows a code's heading. Times and numbers may differ, and with them the line breaks.
+// requireOnPage compares the output that follows a code's heading. Numbers may differ, and with them the line breaks.
 func requireOnPage(t *testing.T, code, output string) {
 	pageLock.Lock()
 	defer pageLock.Unlock()
@@ -470,7 +470,6 @@ func requireOnPage(t *testing.T, code, output string) {
 	at := regexp.MustCompile("(?s)\n### " + code + "\n\n```text\n(.*?)```").FindSubmatchIndex(raw)
 	require.NotNil(t, at, "the page has no entry that begins with output")
 	essence := func(text string) string {
-		text = regexp.MustCompile(`  Since: .*`).ReplaceAllString(text, "")
 		return strings.Join(strings.Fields(regexp.MustCompile(`\d[\d.]*`).ReplaceAllString(text, "0")), " ")
 	}
 	shown := string(raw[at[2]:at[3]])
@@ -489,7 +488,9 @@ func TestReferenceOfTroubleshooting(t *testing.T) {
 				cause(s)
 				output := s.awaitConcern(code)
 				require.Contains(t, output, "/docs/shards/troubleshooting.md#"+strings.ToLower(code)+"\n")
-				requireOnPage(t, code, output)
+				// A reader comes to the entry from the concern, so the page shows only its heading.
+				heading, _, _ := strings.Cut(output, "["+code+"]\n")
+				requireOnPage(t, code, heading+"["+code+"]\n")
 			})
 		})
 	}

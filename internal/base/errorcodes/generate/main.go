@@ -31,5 +31,9 @@ func generate(repository fs.FS) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return errorcodes.Page(emitted)
+	docs, err := fs.Sub(repository, "docs")
+	if err != nil {
+		return "", err
+	}
+	return errorcodes.Page(emitted, docs)
 }
