@@ -46,7 +46,8 @@ BUGS = {
     "closing": ("the old one was still working", never("placements", "work.shard in self._busy")),
     "reports": ("final report after a late", never("placements", "placement.report.what != reported.what")),
     "failover": ("the same incarnation", always("incarnation", 'close.reason == "STALE_INCARNATION"')),
-    "lapse": (LAPSED, omit("lease", "self.period = Period()"), ("shard", "self.lose(self._lapse())", "return LAPSE")),
+    "lapse": (LAPSED, omit("lease", "self.period = Period()"),
+              ("ownership", "self.lose(self._lapse())", "return LAPSE")),
     "late-ack": (LAPSED, ("lease", "self._sent_at[ack.seq] +", "now() +")),
     "duplicate-ack": (LAPSED, ("lease", "return False", "self.period.deadline = now() + self.seconds; return False")),
     "deposed-leader": (LAPSED, never("lease", "ack.term < self._term")),
@@ -118,7 +119,7 @@ BUGS = {
     "ready": ("before it was ready", never("runner", "self._config.reports_ready")),
     "slow-shutdown": ('instead of "NODE_GOODBYE"', ("incarnation", "stop_all(GOODBYE)", 'stop_all("")')),
     "hung": ("had not returned", always("worker", "not self.shards")),
-    "max-write-gate": ("less than MaxWrite", ("shard", "valid(self.tenure.max_write)", "valid()")),
+    "max-write-gate": ("less than MaxWrite", ("ownership", "valid(self.tenure.max_write)", "valid()")),
     "max-write-stop": ("still take effect", ("runner", "self._config.max_write * DRIFT", "0")),
 
     "lag": ("SHARD_LAGGING", never("lag", "lag > limit")),

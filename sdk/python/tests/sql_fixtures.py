@@ -18,7 +18,8 @@ from sqlalchemy.ext.asyncio import create_async_engine
 import weir.sql
 import weir.sqlalchemy
 from weir._lease import Period, now
-from weir._shard import Ownership, Shard, Tenure, ownership_of
+from weir._ownership import Ownership, Tenure
+from weir._shard import Shard, ownership_of
 from weir.v1.session_pb2 import Work
 
 SERVERS = ["psycopg2", "psycopg2 with autocommit", "psycopg", "pymysql", "pymysql with autocommit"]

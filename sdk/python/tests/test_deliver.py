@@ -17,7 +17,8 @@ from sql_fixtures import ASYNC_KINDS, Store, connect_async, database, django_ali
 import weir
 import weir.django
 import weir.sql
-from weir._shard import LAPSE, ownership_of
+from weir._ownership import LAPSE
+from weir._shard import ownership_of
 from weir._sql import server_run, slow
 from weir.testing import eventually
 

@@ -1,6 +1,7 @@
 """The package must not surprise an application by changing other libraries, or by reading its code."""
 
 import ast
+import graphlib
 import json
 import subprocess
 import sys
@@ -103,3 +104,15 @@ def test_the_package_reads_no_bytecode_and_no_frame_of_the_application():
 def test_no_further_module_changes_the_class_of_an_object():
     """These replace the classes of connections, cursors and sessions, which the first test cannot find."""
     assert modules_that_use("assign") == {"guard", "async_drivers", "attribute_reads"}
+
+
+def test_imports_have_no_cycle():
+    """That includes the imports for type checkers, which would hide one."""
+    imports = {
+        ".".join(("weir", *path.relative_to(SOURCE).with_suffix("").parts)): {
+            node.module for node in ast.walk(ast.parse(path.read_text())) if isinstance(node, ast.ImportFrom)
+        }
+        for path in SOURCE.rglob("*.py")
+    }
+    order = list(graphlib.TopologicalSorter(imports).static_order())
+    assert order.index("weir._ownership") < order.index("weir._arrival") < order.index("weir._shard")

@@ -4,7 +4,8 @@ import pytest
 
 import weir
 from weir import _lease, _permit
-from weir._shard import Ownership, Shard, Tenure
+from weir._ownership import Ownership, Tenure
+from weir._shard import Shard
 from weir.v1.session_pb2 import Ack, Work
 
 

@@ -10,8 +10,9 @@ from weir import _placements
 from weir._barriers import Barriers
 from weir._calls import Caller
 from weir._lease import Period, now
+from weir._ownership import Tenure
 from weir._runner import Handlers, Runner
-from weir._shard import Tenure, ownership_of
+from weir._shard import ownership_of
 from weir.v1 import session_pb2 as pb
 
 SHARDS = 20

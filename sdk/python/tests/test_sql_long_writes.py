@@ -4,7 +4,7 @@ from contextlib import suppress
 
 import pytest
 
-from weir import _shard
+from weir import _ownership
 from weir._lease import now
 from weir._placements import Placement
 from weir.v1.session_pb2 import Heartbeat, Work
@@ -19,7 +19,7 @@ def test_a_long_transaction_is_reported_until_it_ends(store, monkeypatch, fails)
     def news_after(seconds):
         heartbeat = Heartbeat()
         with monkeypatch.context() as patch:
-            patch.setattr(_shard, "now", lambda: now() + seconds)
+            patch.setattr(_ownership, "now", lambda: now() + seconds)
             placement.describe(shard, heartbeat)
         return [entry.long_write for entry in heartbeat.progress]
 

@@ -12,7 +12,8 @@ from weir._errors import WeirError
 from weir._lease import now
 from weir._log import log
 from weir._open_calls import OpenCalls
-from weir._shard import CHECKPOINT_ACTION, Shard, ownership_of, participant_of
+from weir._ownership import CHECKPOINT_ACTION
+from weir._shard import Shard, ownership_of, participant_of
 from weir.v1.session_pb2 import BarrierOrder
 
 MIN_DELAY, MAX_DELAY = 0.1, 5.0

@@ -18,18 +18,16 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from weir._barriers import KEPT_NAMES, Barriers, Meeting, Pair
 from weir._errors import BarrierCanceled, WeirError
 from weir._gate import WriteGate, Writer
 from weir._lease import now
+from weir._ownership import Ownership
 from weir._steps import Signal, Steps, resolved
 from weir._stopping import Stopping
 from weir.v1.session_pb2 import REPORT_ANSWER_CANCELED, REPORT_ANSWER_UNWRITTEN, BarrierOrder
-
-if TYPE_CHECKING:
-    from weir._shard import Ownership
 
 MAX_NAME = 128
 MAX_SERVER_RUNS = 256
@@ -132,7 +130,7 @@ def unrecorded_write() -> WeirError:
 class Participant:
     """A shard's part in barriers. Any thread may use it."""
 
-    def __init__(self, ownership: "Ownership", stopping: Stopping) -> None:
+    def __init__(self, ownership: Ownership, stopping: Stopping) -> None:
         self.signal = Signal()
         self.gate = WriteGate(self.signal.notify)
         self.barriers = Barriers(False, lambda: None)  # until `join`

@@ -12,8 +12,9 @@ from weir._calls import Call, Caller
 from weir._errors import Fenced, NoLease, NotOwner, describe
 from weir._lease import now
 from weir._log import log
+from weir._ownership import Loss
 from weir._permit import MAX_STALENESS
-from weir._shard import Loss, Shard, ownership_of
+from weir._shard import Shard, ownership_of
 
 # Python cannot stop a thread, so a store that hangs must not get a new one forever.
 MAX_HUNG_CALLS = 8

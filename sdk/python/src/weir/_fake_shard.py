@@ -13,7 +13,8 @@ from typing import Any
 from weir._calls import is_async
 from weir._cursors import UsedCursors
 from weir._lease import Period
-from weir._shard import LAPSE, RETURNED, Ownership, Shard, Tenure
+from weir._ownership import LAPSE, RETURNED, Ownership, Tenure
+from weir._shard import Shard
 from weir._sql.schedule_clock import ScheduleClock
 from weir._stopping import StopCause
 from weir.v1.session_pb2 import Work

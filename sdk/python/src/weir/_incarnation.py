@@ -13,11 +13,11 @@ from weir._errors import WeirError
 from weir._failsafe import Confirmer
 from weir._lease import IncarnationEnded, Lease, now
 from weir._log import log
+from weir._ownership import LAPSE, Tenure
 from weir._pace import Pace
 from weir._placements import Placements
 from weir._runner import GOODBYE, Handlers
 from weir._session import Session
-from weir._shard import LAPSE, Tenure
 from weir._version import VERSION
 from weir.v1 import session_pb2 as pb
 from weir.v1.members_pb2 import ListMembersRequest, ListMembersResponse

@@ -9,8 +9,9 @@ from typing import NamedTuple
 from weir._barriers import Barriers, pair_of
 from weir._config import check_count
 from weir._lease import Period, now
+from weir._ownership import Ownership, Tenure
 from weir._runner import Handlers, Runner
-from weir._shard import Ownership, Shard, Tenure, ownership_of, participant_of
+from weir._shard import Shard, ownership_of, participant_of
 from weir._stopping import StopCause
 from weir._warmup import WarmUps
 from weir.v1 import session_pb2 as pb

@@ -4,12 +4,11 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import TypeVar
 
 from weir._contexts import NOTHING
 
-if TYPE_CHECKING:
-    from weir._shard import Shard
+S = TypeVar("S")  # always a Shard, whose module imports this one
 
 
 @dataclass
@@ -26,7 +25,7 @@ class Transaction:
     """A poll has committed without finding work."""
 
 
-Tracer = Callable[["Shard", Transaction], AbstractContextManager[object]]
+Tracer = Callable[[S, Transaction], AbstractContextManager[object]]
 
 # A poll reaches its transaction through `run`, which a subclass may override, so no argument can carry this.
 _next: ContextVar[Transaction | None] = ContextVar("weir_next_transaction", default=None)
@@ -48,12 +47,12 @@ def labeled(kind: str, name: str = "", period: float = 0.0) -> Iterator[Transact
         current_work.set(outer)
 
 
-def traced(tracer: Tracer | None, shard: "Shard") -> AbstractContextManager[None]:
+def traced(tracer: Tracer[S] | None, shard: S) -> AbstractContextManager[None]:
     return _traced(tracer, shard) if tracer else NOTHING
 
 
 @contextmanager
-def _traced(tracer: Tracer, shard: "Shard") -> Iterator[None]:
+def _traced(tracer: Tracer[S], shard: S) -> Iterator[None]:
     transaction = _next.get() or Transaction("do")
     _next.set(None)
     failure = None

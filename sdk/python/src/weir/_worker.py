@@ -23,10 +23,11 @@ from weir._lag import LagWatch
 from weir._lease import IncarnationEnded
 from weir._log import log
 from weir._membership import Membership
+from weir._ownership import Tenure
 from weir._pace import Pace
 from weir._runner import Handlers
 from weir._runtime import require_grpc, require_process, running_loop
-from weir._shard import Shard, Tenure, ownership_of
+from weir._shard import Shard, ownership_of
 from weir._survey import Survey
 from weir.v1.session_pb2 import RegisterResponse, Watchers
 

@@ -6,7 +6,8 @@ from contextlib import suppress
 
 from weir._errors import NotOwner, WeirError, describe
 from weir._keys import Keys
-from weir._shard import Loss, ownership_of
+from weir._ownership import Loss
+from weir._shard import ownership_of
 from weir._sql import restore, statements as sql
 from weir._sql.dialects import CLAIM_LOST, Link, Row, unreadable
 from weir._sql.failures import Failure, classify

@@ -13,7 +13,8 @@ from sqlalchemy.orm.attributes import set_committed_value
 
 from weir._lease import now
 from weir._log import log
-from weir._shard import ERRORS_CAUGHT, Shard, ownership_of
+from weir._ownership import ERRORS_CAUGHT
+from weir._shard import Shard, ownership_of
 from weir._sql import attribute_reads
 
 _QUEUES = (list, tuple, set, dict)

@@ -10,7 +10,8 @@ from typing import Any, NamedTuple
 
 from weir._contexts import NOTHING
 from weir._errors import WeirError, describe
-from weir._shard import Loss, Shard, ownership_of
+from weir._ownership import Loss
+from weir._shard import Shard, ownership_of
 from weir._sql import statements as sql
 from weir._sql.failures import Failure, classify, sql_state
 

@@ -7,7 +7,7 @@ from functools import partial
 from typing import Any, Generic, TypeVar
 
 from weir._open_calls import Use
-from weir._shard import Ownership
+from weir._ownership import Ownership
 from weir._sql.block import Block
 from weir._sql.drivers import guard_for
 from weir._sql.failures import Failure, classify

@@ -10,7 +10,8 @@ table counts as a restore whatever it holds.
 import hashlib
 
 from weir._errors import NotOwner
-from weir._shard import Loss, Shard, ownership_of
+from weir._ownership import Loss
+from weir._shard import Shard, ownership_of
 from weir._sql.dialects import Link, TableID
 from weir._sql.positions import Position
 
