@@ -94,7 +94,7 @@ linters:
             - $gostd
             - golang.org/x/sys/unix$
             - github.com/weir-project/weir/fence
-        # The core imports three packages of plain values from the products. The rule covers those too, so it holds for indirect imports.
+        # The core imports only plain values from the products. The rule covers those too, so it holds for indirect imports.
         core-knows-no-product:
           list-mode: lax
           files:
@@ -106,13 +106,11 @@ linters:
             - "${base-path}/internal/rpc/**"
             - "${base-path}/dispatcher/changefeed/**"
             - "${base-path}/dispatcher/session/**"
-            - "${base-path}/shards/health/**"
             - "!${base-path}/api/internal/apitest/**" # a test harness, which runs agents
             - "!$test"
           allow:
             - github.com/weir-project/weir/dispatcher/changefeed/
             - github.com/weir-project/weir/dispatcher/session$
-            - github.com/weir-project/weir/shards/health$
           deny:
             - {pkg: github.com/weir-project/weir/dispatcher}
             - {pkg: github.com/weir-project/weir/internal/metrics}
@@ -139,13 +137,35 @@ linters:
             - "!$test"
           allow:
             - github.com/weir-project/weir/dispatcher/session$
-            - github.com/weir-project/weir/leader/policy/
           deny:
             - {pkg: github.com/weir-project/weir/api/server}
             - {pkg: github.com/weir-project/weir/dispatcher}
             - {pkg: github.com/weir-project/weir/internal/plane}
             - {pkg: github.com/weir-project/weir/leader}
             - {pkg: github.com/weir-project/weir/raftnode}
+        # Nor does it link the servers' side of a request. These are the packages of a worker that could reach it.
+        workers-know-no-commands:
+          list-mode: lax
+          files:
+            - "${base-path}/api/client/**"
+            - "${base-path}/internal/node/**"
+            - "${base-path}/internal/rpc/nodewire/**"
+            - "${base-path}/internal/rpc/outcome/**"
+            - "${base-path}/internal/rpc/unresolved/**"
+            - "${base-path}/shards/**"
+            - "!$test"
+          deny:
+            - {pkg: github.com/weir-project/weir/internal/rpc/commands}
+            - {pkg: github.com/weir-project/weir/internal/rpc/host}
+        # A server links no worker. The rule for the core covers the packages that this one wires.
+        servers-know-no-shards:
+          list-mode: lax
+          files:
+            - "${base-path}/internal/metrics/**"
+            - "${base-path}/internal/plane/**"
+            - "!$test"
+          deny:
+            - {pkg: github.com/weir-project/weir/shards}
         # The leader, the nodes and Raft work over small interfaces.
         protocols-know-no-transport:
           list-mode: lax

@@ -17,8 +17,8 @@ import (
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
 	"github.com/weir-project/weir/internal/base/dialer"
-	"github.com/weir-project/weir/internal/rpc/commands"
 	"github.com/weir-project/weir/internal/rpc/outcome"
+	"github.com/weir-project/weir/internal/rpc/unresolved"
 )
 
 // errNoStream is returned by NewStream. NodeDialer, Backup and Watch open their streams directly.
@@ -69,7 +69,7 @@ func (c *Client) attemptTimeout(method string, req proto.Message) time.Duration 
 	case *weirv1.DryRunRequest:
 		m := r.ProtoReflect()
 		set := m.WhichOneof(m.Descriptor().Oneofs().ByName("request"))
-		if set != nil && commands.Unresolved(m.Get(set).Message().Interface()) {
+		if set != nil && unresolved.Is(m.Get(set).Message().Interface()) {
 			return agentWork
 		}
 	}

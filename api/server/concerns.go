@@ -18,7 +18,7 @@ import (
 	"github.com/weir-project/weir/internal/base/identity"
 	"github.com/weir-project/weir/internal/rpc/nodewire"
 	"github.com/weir-project/weir/internal/rpc/outcome"
-	grouphealth "github.com/weir-project/weir/shards/health"
+	"github.com/weir-project/weir/leader/grouphealth"
 )
 
 // The rules for changefeeds and groups are in dispatcher/changefeed/health, because their health has the same source as their concerns. Servers,

@@ -10,6 +10,7 @@ import (
 	"github.com/weir-project/weir/internal/base/identity"
 	"github.com/weir-project/weir/internal/rpc/apierror"
 	"github.com/weir-project/weir/internal/rpc/commands"
+	"github.com/weir-project/weir/internal/rpc/unresolved"
 )
 
 // DryRun implements weir.v1.
@@ -38,7 +39,7 @@ func (s *Server) verdictFor(ctx context.Context, view *fsm.View, req mutation, r
 	}
 	// A reader may make dry runs. But resolving a request makes an agent open a URI with its own credentials, so that takes the
 	// same role as PlanTables. So does a request with keys, whose verdicts would let a reader search for the bounds of a span.
-	if caller, ok := ctx.Value(callerKey{}).(identity.Identity); ok && (commands.Unresolved(req) || comparesKeys(req)) {
+	if caller, ok := ctx.Value(callerKey{}).(identity.Identity); ok && (unresolved.Is(req) || comparesKeys(req)) {
 		if err := s.checkRole(caller, weirv1.Sources_PlanTables_FullMethodName); err != nil {
 			return fsm.Verdict{}, err
 		}

@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"github.com/weir-project/weir/fsm"
-	grouphealth "github.com/weir-project/weir/shards/health"
+	"github.com/weir-project/weir/leader/grouphealth"
 )
 
 // A group's health reads all of its shards, which takes seconds in the largest groups. A server therefore evaluates each group in one

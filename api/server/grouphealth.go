@@ -12,8 +12,8 @@ import (
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/liveness"
 	"github.com/weir-project/weir/internal/rpc/apierror"
+	"github.com/weir-project/weir/leader/grouphealth"
 	"github.com/weir-project/weir/leader/scheduler"
-	grouphealth "github.com/weir-project/weir/shards/health"
 )
 
 // contactSource is an optional extension of SoftState.

@@ -6,7 +6,7 @@ import (
 	"github.com/weir-project/weir/api/internal/scope"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/internal/rpc/apierror"
-	grouphealth "github.com/weir-project/weir/shards/health"
+	"github.com/weir-project/weir/leader/grouphealth"
 )
 
 // CreateGroup implements weir.v1.

@@ -20,7 +20,7 @@ import (
 	"github.com/weir-project/weir/internal/base/redact"
 	"github.com/weir-project/weir/internal/base/shardkey"
 	"github.com/weir-project/weir/internal/rpc/outcome"
-	grouphealth "github.com/weir-project/weir/shards/health"
+	"github.com/weir-project/weir/leader/grouphealth"
 )
 
 const reasonNodesRejected = "NODES_REJECTED"

@@ -14,7 +14,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/shardkey"
 	"github.com/weir-project/weir/internal/rpc/apierror"
-	grouphealth "github.com/weir-project/weir/shards/health"
+	"github.com/weir-project/weir/leader/grouphealth"
 )
 
 // ListShards implements weir.v1.

@@ -13,8 +13,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/leader/grouphealth"
 	"github.com/weir-project/weir/shards"
-	grouphealth "github.com/weir-project/weir/shards/health"
 )
 
 // weirStatus compares the leader's CPU time for weir status with that for ListGroups, which evaluates the group's health once.

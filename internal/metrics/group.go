@@ -9,7 +9,7 @@ import (
 
 	"github.com/weir-project/weir/internal/plane"
 	"github.com/weir-project/weir/leader"
-	grouphealth "github.com/weir-project/weir/shards/health"
+	"github.com/weir-project/weir/leader/grouphealth"
 )
 
 // addGroups adds the health of each group, and the concerns that the console and weir status show, to the leader's status. It removes the

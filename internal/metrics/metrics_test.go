@@ -23,8 +23,8 @@ import (
 	"github.com/weir-project/weir/internal/base/concern"
 	"github.com/weir-project/weir/internal/base/identity"
 	"github.com/weir-project/weir/leader"
+	"github.com/weir-project/weir/leader/grouphealth"
 	"github.com/weir-project/weir/raftnode"
-	grouphealth "github.com/weir-project/weir/shards/health"
 )
 
 // fullStatus returns statuses that populate every metric.

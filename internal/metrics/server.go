@@ -12,8 +12,8 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/internal/plane"
 	"github.com/weir-project/weir/leader"
+	"github.com/weir-project/weir/leader/grouphealth"
 	"github.com/weir-project/weir/raftnode"
-	grouphealth "github.com/weir-project/weir/shards/health"
 )
 
 // serverStatus is a snapshot of a server's status. Leader-only fields are empty on followers.

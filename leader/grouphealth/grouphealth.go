@@ -1,6 +1,6 @@
-// Package health computes whether the shards of a group are working. The API, the concerns, the history and the metrics all
+// Package grouphealth computes whether the shards of a group are working. The API, the concerns, the history and the metrics all
 // report its result, so they cannot disagree. Like a changefeed's health, it is derived and not stored.
-package health
+package grouphealth
 
 import (
 	"cmp"

@@ -3,7 +3,7 @@ package render
 import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	grouphealth "github.com/weir-project/weir/shards/health"
+	"github.com/weir-project/weir/leader/grouphealth"
 )
 
 // GroupBarrier renders a group's barrier without its arrivals, and without what it waits for.

@@ -3,8 +3,8 @@ package render
 import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/leader/grouphealth"
 	"github.com/weir-project/weir/leader/policy/crashpolicy"
-	grouphealth "github.com/weir-project/weir/shards/health"
 )
 
 // hopelessStarts is the number of failed starts in a row after which a request should not wait for the next. Fewer can be the fault of

@@ -33,6 +33,7 @@ import (
 	"github.com/weir-project/weir/internal/rpc/apierror"
 	"github.com/weir-project/weir/internal/rpc/commands"
 	"github.com/weir-project/weir/internal/rpc/host"
+	"github.com/weir-project/weir/internal/rpc/unresolved"
 )
 
 // maxJobs bounds the requests that wait for agents.
@@ -166,7 +167,7 @@ func (m *Manager) DryRun(ctx context.Context, view *fsm.View, req commands.Reque
 	switch {
 	case task != nil || err != nil:
 		command = &fsm.RecordVerdict{Reason: fsm.Accepted}
-	case commands.Unresolved(req):
+	case unresolved.Is(req):
 		command, err = m.resolvedCommand(ctx, view, req)
 	default:
 		command, err = commands.Of(view, req)

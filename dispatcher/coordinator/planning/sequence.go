@@ -10,6 +10,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/changefeed/taskreason"
 	"github.com/weir-project/weir/internal/rpc/apierror"
 	"github.com/weir-project/weir/internal/rpc/commands"
+	"github.com/weir-project/weir/internal/rpc/unresolved"
 )
 
 // Runner runs the tasks of a plan. Each method returns a task's failure as an error.
@@ -33,11 +34,11 @@ type Plan struct {
 	Warnings []*weirv1.Problem
 }
 
-// Resolve checks a request, and rewrites it in place so that it is no longer [commands.Unresolved]. It changes nothing at the
+// Resolve checks a request, and rewrites it in place so that it is no longer unresolved. It changes nothing at the
 // source or the sink.
 func Resolve(ctx context.Context, runner Runner, req commands.Request, target Target) (*Plan, error) {
 	p := &Plan{Given: proto.CloneOf(req), Resolved: req, Target: target}
-	if !commands.Unresolved(req) {
+	if !unresolved.Is(req) {
 		return p, p.checkComplete(ctx, runner)
 	}
 	p.Check = resolveTask(req, target)
@@ -108,7 +109,7 @@ func (p *Plan) Prepare(ctx context.Context, runner Runner) error {
 // slot itself.
 func (p *Plan) createSlot(ctx context.Context, runner Runner, resolved *weirv1.CreateChangefeedRequest) error {
 	given, _ := p.Given.(*weirv1.CreateChangefeedRequest)
-	if !commands.Unresolved(given) || !commands.CreationOf(given).NeedsSlot() {
+	if !unresolved.Is(given) || !commands.CreationOf(given).NeedsSlot() {
 		return nil
 	}
 	result, err := runner.CreateSlot(ctx, p, slotTask(p.Target.Cluster, given, resolved))
@@ -128,7 +129,7 @@ func (p *Plan) publish(ctx context.Context, runner Runner, resolved *weirv1.AddT
 		return nil
 	}
 	result, err := runner.Publish(ctx, p, task)
-	if apierror.TaskReason(err) == taskreason.NoAgent && !commands.Unresolved(given) {
+	if apierror.TaskReason(err) == taskreason.NoAgent && !unresolved.Is(given) {
 		// A complete AddTables must succeed with no agent running. Its tables are then copied instead.
 		return nil
 	}

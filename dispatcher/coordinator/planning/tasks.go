@@ -10,6 +10,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/rpc/commands"
 	"github.com/weir-project/weir/internal/rpc/nodewire"
+	"github.com/weir-project/weir/internal/rpc/unresolved"
 )
 
 // resolveTask returns the task that checks and plans an unresolved request, or nil if the request turns out to need none.
@@ -59,7 +60,7 @@ func createTask(r *weirv1.CreateChangefeedRequest, target Target) *weirv1.Task {
 	return task
 }
 
-func tablesTask(r commands.TablesRequest, target Target) *weirv1.Task {
+func tablesTask(r unresolved.TablesRequest, target Target) *weirv1.Task {
 	task := &weirv1.Task{
 		Kind: weirv1.TaskKind_TASK_KIND_PLAN_TABLES, Source: target.Source, Tables: r.GetTables(),
 		Validation: r.GetValidation(), Start: r.GetStart(), StartMode: startMode(r),
@@ -79,7 +80,7 @@ func tablesTask(r commands.TablesRequest, target Target) *weirv1.Task {
 
 // startMode returns the request's start mode, or the one that it implies. Without a start position, a new changefeed begins
 // with a copy, and so do added tables if the request says what to do with existing rows.
-func startMode(r commands.TablesRequest) weirv1.StartMode {
+func startMode(r unresolved.TablesRequest) weirv1.StartMode {
 	_, create := r.(*weirv1.CreateChangefeedRequest)
 	if r.GetStartMode() == 0 && nodewire.IsZeroPosition(r.GetStart()) && (create || r.GetExistingRows() != 0) {
 		return weirv1.StartMode_START_MODE_COPY
@@ -102,7 +103,7 @@ func slotTask(cluster string, r, resolved *weirv1.CreateChangefeedRequest) *weir
 }
 
 // existingRows returns what a task has to do about rows at the sink. A copy to a custom sink merges without being asked to.
-func existingRows(r commands.TablesRequest, sink string) weirv1.ExistingRows {
+func existingRows(r unresolved.TablesRequest, sink string) weirv1.ExistingRows {
 	if r.GetExistingRows() == weirv1.ExistingRows_EXISTING_ROWS_MERGE && !feeduri.BuiltInSink(sink) {
 		return weirv1.ExistingRows_EXISTING_ROWS_UNSPECIFIED
 	}

@@ -1,20 +1,17 @@
 package commands
 
 import (
-	"slices"
-
-	"google.golang.org/protobuf/proto"
-
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/changefeed/feeduri"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/rpc/nodewire"
+	"github.com/weir-project/weir/internal/rpc/unresolved"
 )
 
 // NeedsAgent reports whether an agent takes part in deciding a request. That is so for three kinds of request:
 //
 //   - One that changes only a source or a sink, such as CopyTables.
-//   - One that is [Unresolved].
+//   - One that is unresolved.
 //   - One that is complete, but that an agent should check, or whose tables it should publish. Such a request is still
 //     accepted if no agent is running, because a cluster may have only embedded workers.
 func NeedsAgent(view *fsm.View, req Request) bool {
@@ -23,44 +20,13 @@ func NeedsAgent(view *fsm.View, req Request) bool {
 		*weirv1.CopyTablesRequest, *weirv1.MigrateChangefeedRequest, *weirv1.CleanSinkRequest:
 		return true
 	case *weirv1.CreateChangefeedRequest, *weirv1.UpdateChangefeedRequest, *weirv1.AddTablesRequest:
-		return Unresolved(req) || needsCheck(view, req)
+		return unresolved.Is(req) || needsCheck(view, req)
 	default:
-		return Unresolved(req)
+		return unresolved.Is(req)
 	}
 }
 
-// Unresolved reports whether a request uses a field that has no counterpart in a command, such as a number of spans in place
-// of split keys. Planning replaces those fields.
-func Unresolved(req proto.Message) bool {
-	switch r := req.(type) {
-	case TablesRequest:
-		create, _ := req.(*weirv1.CreateChangefeedRequest)
-		return r.GetValidation() != 0 || r.GetStartMode() != 0 || slices.ContainsFunc(r.GetTables(), needsKeys) ||
-			r.GetExistingRows() != 0 || len(r.GetExclude()) > 0 || create.GetNewTables() != 0
-	case *weirv1.UpdateChangefeedRequest:
-		return r.GetValidate() || r.GetSink() != ""
-	case *weirv1.ResumeChangefeedRequest:
-		return r.GetValidate() || r.GetRecopy()
-	case *weirv1.AdmitOperatorRequest:
-		return len(r.GetOperator().GetSplitAt()) > 0
-	default:
-		return false
-	}
-}
-
-// TablesRequest is a CreateChangefeedRequest or an AddTablesRequest.
-type TablesRequest interface {
-	GetTables() []*weirv1.TableSpec
-	GetValidation() weirv1.Validation
-	GetStart() *weirv1.Position
-	GetStartMode() weirv1.StartMode
-	GetExistingRows() weirv1.ExistingRows
-	GetExclude() []string
-}
-
-func needsKeys(t *weirv1.TableSpec) bool { return t.GetSplitCount() > 0 || len(t.GetSplitAt()) > 0 }
-
-// needsCheck reports whether an agent should look at the source and sink of a request that is not [Unresolved].
+// needsCheck reports whether an agent should look at the source and sink of a request that is not unresolved.
 func needsCheck(view *fsm.View, req Request) bool {
 	// The answer depends on the state, which may have changed since a request's first attempt. A retry has to take the same
 	// path as that attempt, because the two paths store different digests with the verdict.

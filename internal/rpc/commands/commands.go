@@ -21,7 +21,7 @@ type Request interface {
 	GetHeader() *weirv1.RequestHeader
 }
 
-// Of validates a request and converts it to its command. It ignores the fields that make a request [Unresolved], except that
+// Of validates a request and converts it to its command. It ignores the fields that make a request unresolved, except that
 // it rejects an operator's split_at. The view resolves names to ids.
 func Of(view *fsm.View, req Request) (fsm.Command, error) {
 	switch r := req.(type) {

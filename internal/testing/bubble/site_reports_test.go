@@ -11,7 +11,7 @@ import (
 
 	"github.com/weir-project/weir/internal/metrics"
 	"github.com/weir-project/weir/internal/testing/availability"
-	grouphealth "github.com/weir-project/weir/shards/health"
+	"github.com/weir-project/weir/leader/grouphealth"
 )
 
 // sample asks the API and scrapes the leader's metrics. Both can block while there is no leader, so the agenda does not wait.

@@ -522,5 +522,5 @@ func TestEveryConcernOfAGroupHasAnEntry(t *testing.T) {
 		return codes
 	}
 	require.ElementsMatch(t, staged, find(`\n### ([A-Z_]+)\n`, troubleshootingPage))
-	require.Subset(t, staged, find(`Reason\w+ += "([A-Z_]+)"`, "../../../../shards/health/*.go"))
+	require.Subset(t, staged, find(`Reason\w+ += "([A-Z_]+)"`, "../../../../leader/grouphealth/*.go"))
 }
