@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/role"
 )
 
 // Propose appends commands to the log, stamped with this server's term, and returns their verdicts in order once they are
@@ -85,9 +86,9 @@ func (n *Node) Local() (view *fsm.View, age time.Duration, ok bool) {
 }
 
 // Leadership returns this server's view of the current term and leader.
-func (n *Node) Leadership() Leadership {
-	address, id := n.raft.LeaderWithID()
-	l := Leadership{Term: n.raft.CurrentTerm(), LeaderID: fsm.ServerID(id), LeaderRaftAddress: string(address)}
+func (n *Node) Leadership() role.Leadership {
+	_, id := n.raft.LeaderWithID()
+	l := role.Leadership{Term: n.raft.CurrentTerm(), Leader: fsm.ServerID(id)}
 	if t := n.lead.current.Load(); t != nil && n.latch.get() == nil {
 		l.Term, l.Leading, l.Since = t.term, true, t.since
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/role"
 	"github.com/weir-project/weir/internal/testing/process"
 	"github.com/weir-project/weir/raftnode"
 )
@@ -507,7 +508,7 @@ func TestTCP_servers_of_two_clusters_reject_each_other(t *testing.T) {
 	require.NotEqual(t, fsm.ServerID("s3"), leader)
 	eventually(t, func() bool { return strings.Contains(log.String(), "in cluster blue") })
 	require.NoError(t, raftnode.Outcome(tr.servers[leader].node.Propose(t.Context(), register("n"))))
-	require.Equal(t, raftnode.Leadership{Term: tr.servers["s3"].node.Leadership().Term}, tr.servers["s3"].node.Leadership())
+	require.Equal(t, role.Leadership{Term: tr.servers["s3"].node.Leadership().Term}, tr.servers["s3"].node.Leadership())
 	view, _, _ := tr.servers["s3"].node.Local()
 	require.Zero(t, view.Meta().Index)
 }

@@ -15,19 +15,6 @@ import (
 	"github.com/weir-project/weir/fsm/logcodec"
 )
 
-// Leadership is a server's view of the current term and leader.
-type Leadership struct {
-	// Term is the established leader term if Leading is set, and otherwise the current Raft term.
-	Term uint64
-	// Leading reports whether this server's BeginTerm has been applied in Term. Winning the election is not enough.
-	Leading bool
-	// LeaderID and LeaderRaftAddress are a hint, and empty if no leader is known.
-	LeaderID          fsm.ServerID
-	LeaderRaftAddress string
-	// Since is when Leading became true.
-	Since clock.Reading
-}
-
 // leaderTerm is a term in which this server is the leader and has applied its BeginTerm.
 type leaderTerm struct {
 	term    uint64

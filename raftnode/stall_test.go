@@ -118,7 +118,7 @@ func TestStall_slow_end_of_a_term_does_not_delay_the_transfer(t *testing.T) {
 		time.Sleep(time.Second)
 		follower := c.Follower(old.ID).Node()
 		seen := make(chan fsm.ServerID, 1)
-		time.AfterFunc(200*time.Millisecond, func() { seen <- follower.Leadership().LeaderID })
+		time.AfterFunc(200*time.Millisecond, func() { seen <- follower.Leadership().Leader })
 		require.NoError(t, c.Shutdown(old.ID))
 		require.Equal(t, c.Leader().ID, <-seen)
 	})

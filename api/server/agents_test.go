@@ -17,11 +17,11 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/internal/apitest"
-	"github.com/weir-project/weir/api/server"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/changefeed/slotname"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/leader"
 )
 
 const (
@@ -280,8 +280,8 @@ func TestSlotExistsExactlyWhileItsChangefeedDoes(t *testing.T) {
 func TestRemovalCompletesInAClusterOfEmbeddedWorkers(t *testing.T) {
 	withSlotFixture(t, func(t *testing.T, w *slotFixture) {
 		heard := func(age time.Duration) {
-			w.Server("s1").SetHooks(apitest.Hooks{Lease: func(fsm.Incarnation) (server.LeaseState, bool) {
-				return server.LeaseState{HeardAge: age}, true
+			w.Server("s1").SetHooks(apitest.Hooks{Lease: func(fsm.Incarnation) (leader.LeaseInfo, bool) {
+				return leader.LeaseInfo{Heard: true, HeardAge: age}, true
 			}})
 		}
 		w.register("worker")

@@ -196,7 +196,7 @@ func (s *Server) callerOf(ctx context.Context, peer identity.Identity) (identity
 func (s *Server) checkForwarder(peer identity.Identity) error {
 	id := fsm.ServerID(peer.Name)
 	var row fsm.Server
-	if view, ok := s.host.Applied(); ok {
+	if view, ok := s.host.AppliedView(); ok {
 		row, _ = view.Server(id)
 	}
 	switch {
@@ -224,7 +224,7 @@ func (s *Server) inConfiguration(id fsm.ServerID) bool {
 
 // checkNotWithdrawn rejects a removed server and a revoked name, according to this server's state.
 func (s *Server) checkNotWithdrawn(id identity.Identity) error {
-	view, ok := s.host.Applied()
+	view, ok := s.host.AppliedView()
 	if !ok {
 		return nil
 	}

@@ -34,7 +34,7 @@ func (s *Server) CreateBackup(req *weirv1.CreateBackupRequest, stream grpc.Serve
 		}
 	}
 	if err == nil {
-		err = s.confirmState(ctx, view)
+		err = s.replica.ConfirmState(ctx, view.Meta().Index)
 	}
 	if err != nil {
 		return s.toStatus(err, false).Err()

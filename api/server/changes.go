@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 
@@ -13,24 +12,12 @@ import (
 	"github.com/weir-project/weir/internal/rpc/apierror"
 )
 
-// requireLog rejects a call of the services Changes and Overview if the backend does not implement [Log].
-func (s *Server) requireLog() error {
-	if s.log == nil {
-		return &apierror.Error{
-			Kind:     apierror.BadRequest,
-			Text:     "this server's backend cannot read its log",
-			NextStep: "use a server started with: weir server",
-		}
-	}
-	return nil
-}
-
 // Watch implements weir.v1.
 func (s *Server) Watch(req *weirv1.WatchRequest, stream grpc.ServerStreamingServer[weirv1.WatchResponse]) error {
 	if route := s.routeToLeader(); route.fenced && !req.GetAllowStale() && s.mustRelay(stream.Context(), route) {
 		return relayStream(s, weirv1.Changes_Watch_FullMethodName, req, stream, route)
 	}
-	err := cmp.Or(s.requireLog(), s.checkMinLevel())
+	err := s.checkMinLevel()
 	if err == nil {
 		send := stream.Send
 		if !seesKeys(stream.Context()) {
@@ -46,9 +33,6 @@ func (s *Server) Watch(req *weirv1.WatchRequest, stream grpc.ServerStreamingServ
 // ListEntries implements weir.v1. The log holds neither verdicts nor changes, so each page replays a part of it. The page
 // token is the index of the border between the entries that have been listed and those that remain.
 func (s *Server) ListEntries(ctx context.Context, req *weirv1.ListEntriesRequest) (*weirv1.ListEntriesResponse, error) {
-	if err := s.requireLog(); err != nil {
-		return nil, err
-	}
 	f := req.GetFilter()
 	if err := watch.CheckFilter(f); err != nil {
 		return nil, err
@@ -65,7 +49,7 @@ func (s *Server) ListEntries(ctx context.Context, req *weirv1.ListEntriesRequest
 		return nil, err
 	}
 	resp := &weirv1.ListEntriesResponse{Header: header}
-	resp.OldestIndex, err = s.log.OldestIndex()
+	resp.OldestIndex, err = s.replica.OldestIndex()
 	if err != nil {
 		return nil, err
 	}

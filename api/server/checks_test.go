@@ -13,7 +13,6 @@ import (
 	"github.com/weir-project/weir/api/server"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/changefeed/health"
-	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
 )
 
@@ -47,7 +46,7 @@ func TestOnlyTheNamedAgentChecksItsAccess(t *testing.T) {
 
 // excludingState is a leader that keeps all work from one incarnation, and reports node n3 as broken.
 type excludingState struct {
-	server.SoftState
+	server.Leader
 	excluded atomic.Uint64
 }
 
@@ -62,8 +61,6 @@ func (*excludingState) Health(context.Context, *fsm.View, fsm.Changefeed) (healt
 	return health.Health{State: health.OK, Suspects: []health.SuspectNode{health.CannotConnect("n3", "wrong password", 1)}}, true
 }
 
-func (*excludingState) Schemes(fsm.Incarnation) *session.Schemes { return nil }
-
 func withExcludingState(t *testing.T, run func(*testing.T, *slotFixture, *excludingState)) {
 	state := &excludingState{}
 	withSlotFixture(t, func(t *testing.T, w *slotFixture) {
@@ -74,7 +71,7 @@ func withExcludingState(t *testing.T, run func(*testing.T, *slotFixture, *exclud
 		run(t, w, state)
 	}, func(c *server.Config) {
 		if c.ID == "s1" {
-			state.SoftState, c.Soft = c.Soft, state
+			state.Leader, c.Leader = c.Leader, state
 		}
 	})
 }

@@ -24,14 +24,6 @@ import (
 // probeTimeout bounds each of a probe's two rounds of RPCs.
 const probeTimeout = 300 * time.Millisecond
 
-// Watchdog is an optional interface of a [Backend] that adds disk state and follower lag to the status.
-type Watchdog interface {
-	// Disk describes this server's disk. It must not block.
-	Disk() *weirv1.DiskStatus
-	// Lag reports how far a follower is behind. Only the leader knows; other servers return zeros.
-	Lag(id fsm.ServerID) (entries uint64, lagging bool)
-}
-
 // GetStatus implements weir.v1.
 func (s *Server) GetStatus(ctx context.Context, req *weirv1.GetStatusRequest) (*weirv1.GetStatusResponse, error) {
 	view, header, err := s.view(ctx, req)
@@ -75,9 +67,7 @@ func (s *Server) members(view *fsm.View) []*weirv1.Member {
 			Id: string(r.ID), Address: announced.Address, RaftAddress: r.Address, Voter: r.Voter,
 			HighestLevel: announced.HighestLevel,
 		}
-		if w, ok := s.replica.(Watchdog); ok {
-			m.EntriesBehind, m.Lagging = w.Lag(r.ID)
-		}
+		m.EntriesBehind, m.Lagging = s.replica.Lag(r.ID)
 		out = append(out, m)
 	}
 	return out
@@ -216,9 +206,7 @@ func (s *Server) GetServerStatus(
 	if listener := s.config.HTTP.Listener; listener != nil {
 		resp.HttpAddress = listener.Addr().String()
 	}
-	if w, ok := s.replica.(Watchdog); ok {
-		resp.Disk = w.Disk()
-	}
+	resp.Disk = s.replica.Disk()
 	switch {
 	case lead.Leading:
 		resp.Role = weirv1.Role_ROLE_LEADER

@@ -103,7 +103,7 @@ func (s *Server) hearsOverRaft(id fsm.ServerID) bool {
 		contact, _ := s.replica.Contact()
 		return contact && lead.Leader == id
 	}
-	return slices.ContainsFunc(s.membership().MemberStates(), func(m *weirv1.MemberState) bool {
+	return slices.ContainsFunc(s.replica.MemberStates(), func(m *weirv1.MemberState) bool {
 		return m.GetId() == string(id) && m.GetCaughtUp()
 	})
 }

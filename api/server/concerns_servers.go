@@ -68,7 +68,7 @@ func (c *concernList) checkLeader(members []*weirv1.Member) {
 	}
 	led := slices.IndexFunc(members, func(m *weirv1.Member) bool { return m.GetInContact() && m.GetId() != self })
 	switch reached, majority := len(voters)-len(missing), len(voters)/2+1; {
-	case c.server.isRestoring():
+	case c.server.replica.Restoring():
 		x.Summary = "The cluster is completing its restore, and serves no request yet."
 		x.Cause = fmt.Sprintf("Server %s waits %d s for the next minute, which becomes the new generation of tokens.", self, 60-c.nowMS/1000%60)
 		x.NextStep = fmt.Sprintf("Wait. Work resumes %d s after that, when every lease from before the restore has ended.", fsm.HoldMS/1000)
@@ -143,12 +143,6 @@ func (s *Server) explainUnreachable(id fsm.ServerID) (predicate, nextStep string
 		return "does not respond", "Start the server again if it is down; otherwise check its address in DNS, and the firewall. " +
 			"If it exits, its last log line says why; if its data is lost, replace it."
 	}
-}
-
-// isRestoring reports whether this server leads a restored cluster that has yet to begin its generation.
-func (s *Server) isRestoring() bool {
-	r, ok := s.replica.(interface{ Restoring() bool })
-	return ok && r.Restoring()
 }
 
 // watchedListener notes when connections cannot be accepted for lack of file descriptors. gRPC only retries, and the nodes that are

@@ -15,7 +15,7 @@ import (
 	"github.com/weir-project/weir/internal/rpc/coordination"
 )
 
-// Config configures a Server. A field is required unless it is optional, deprecated or has a default.
+// Config configures a Server. A field is required unless it is optional or has a default.
 type Config struct {
 	// ID is this server's persistent id.
 	ID fsm.ServerID
@@ -26,17 +26,10 @@ type Config struct {
 	// HTTP is optional. With it the client-facing methods are also served as JSON.
 	HTTP HTTPConfig
 
-	Backend  Backend
-	Sessions Sessions
+	Backend Backend
+	Leader  Leader
 	// Coordinator creates the part that does the work for changefeeds.
 	Coordinator func(coordination.Server) coordination.Coordinator
-	// AcceptsSessions reports whether this server, while it leads, can renew leases. Nil means whenever the Backend has contact,
-	// which a slow disk interrupts too.
-	AcceptsSessions func() bool
-	// Exits is optional. Without it exit reports are proposed immediately, and may be rejected with EXIT_TOO_RECENT.
-	Exits Exits
-	// Soft is optional. Without it responses omit progress and lease state.
-	Soft SoftState
 	// HistoryDir is optional. With it the server records history in that directory, whose parent must exist; see [Server.Applied].
 	HistoryDir string
 
@@ -46,9 +39,6 @@ type Config struct {
 	ChangeLogger hclog.Logger
 	// Wall returns the wall clock in Unix milliseconds. Log entries carry it for display.
 	Wall func() int64
-	// TimeLeft, if set, returns an upper bound on an incarnation's remaining lease. It is the retry delay of a rejected
-	// registration.
-	TimeLeft func(fsm.Incarnation) (time.Duration, bool)
 
 	// Credentials secure incoming connections, and PeerCredentials those to other servers; default: plaintext.
 	Credentials, PeerCredentials credentials.TransportCredentials
@@ -126,7 +116,7 @@ func (c *Config) Validate() error {
 		{c.ID != "", "ID"},
 		{c.Listener != nil, "Listener"},
 		{c.Backend != nil, "Backend"},
-		{c.Sessions != nil, "Sessions"},
+		{c.Leader != nil, "Leader"},
 		{c.Coordinator != nil, "Coordinator"},
 		{c.Timers != nil, "Timers"},
 		{c.Logger != nil, "Logger"},

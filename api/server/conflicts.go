@@ -8,21 +8,14 @@ import (
 
 const reasonOtherCluster = "SERVER_IN_OTHER_CLUSTER"
 
-// directoryChecker is an optional interface of a [Backend] that compares its peers' data directories with what it knows of them.
-type directoryChecker interface {
-	// DirectoryConflict returns a reason code and an explanation if a member's data directory does not fit this cluster.
-	DirectoryConflict(id fsm.ServerID) (reason, detail string)
-}
-
 // checkDirectory lists a concern if a member's data directory is empty or belongs to another cluster, and reports whether it
 // did. Such a member also looks unreachable or lagging. That concern must not be listed instead, because its advice to
 // replace the server could destroy the only copy of a cluster's data.
 func (c *concernList) checkDirectory(m *weirv1.Member) bool {
-	checker, ok := c.server.replica.(directoryChecker)
-	if !ok || (m.GetReachable() && m.GetInContact() && !m.GetLagging() && c.hasLeader()) {
+	if keepsUp := m.GetReachable() && m.GetInContact() && !m.GetLagging(); keepsUp && c.hasLeader() {
 		return false
 	}
-	reason, detail := checker.DirectoryConflict(fsm.ServerID(m.GetId()))
+	reason, detail := c.server.replica.DirectoryConflict(fsm.ServerID(m.GetId()))
 	if reason == "" {
 		return false
 	}

@@ -22,22 +22,14 @@ func (s *Server) dispatcherToProto(view *fsm.View, d fsm.Dispatcher) *weirv1.Dis
 	if p, ok := s.progress(d.ID); ok && p.GetEpoch() == uint64(d.Epoch) {
 		out.Progress = p
 	}
-	if source, ok := s.config.Soft.(shardRateSource); ok && out.GetShard() {
-		out.LoadPerSecond = source.ShardRate(d)
+	if out.GetShard() {
+		out.LoadPerSecond = s.leader.ShardRate(d)
 	}
 	return out
 }
 
-// shardRateSource is an optional extension of SoftState.
-type shardRateSource interface {
-	ShardRate(row fsm.Dispatcher) uint64
-}
-
 func (s *Server) progress(id fsm.DispatcherID) (*weirv1.Progress, bool) {
-	if s.config.Soft == nil {
-		return nil, false
-	}
-	p, ok := s.config.Soft.Progress(id)
+	p, ok := s.leader.Progress(id)
 	if !ok {
 		return nil, false
 	}
@@ -47,16 +39,13 @@ func (s *Server) progress(id fsm.DispatcherID) (*weirv1.Progress, bool) {
 func (s *Server) nodeToProto(view *fsm.View, n fsm.Node) *weirv1.Node {
 	out := render.Node(view, n)
 	out.Drain = render.Drain(view, n, s.host.MayRun)
-	if schemes := s.host.Schemes(n.Incarnation); schemes != nil {
+	if schemes := s.leader.Schemes(n.Incarnation); schemes != nil {
 		out.SourceSchemes, out.SinkSchemes = schemes.Sources, schemes.Sinks
 	}
 	if s.host.Leadership().Leading {
 		out.Version, out.Capabilities = s.coordinator.Tasks().DeclarationOf(n.Incarnation)
 	}
-	if s.config.Soft == nil {
-		return out
-	}
-	if l, ok := s.config.Soft.Lease(n.Incarnation); ok {
+	if l, _ := s.leader.Lease(n.Incarnation); l.Heard {
 		out.Lease = &weirv1.Lease{
 			HeardAgeMs: uint64(max(l.HeardAge, 0).Milliseconds()), Named: l.Named, GateOpen: l.GateOpen,
 			GateReason: l.GateReason, SetHashEqual: l.SetHashEqual, ExpiresInMs: uint64(max(l.ExpiresIn, 0).Milliseconds()),
@@ -72,9 +61,6 @@ const holderSilence = 2 * time.Second
 
 // silent reports whether the leader has not heard from an incarnation lately.
 func (s *Server) silent(inc fsm.Incarnation) bool {
-	if s.config.Soft == nil {
-		return false
-	}
-	lease, heard := s.config.Soft.Lease(inc)
-	return !heard || lease.HeardAge > holderSilence
+	age, heard := s.heardAge(inc)
+	return !heard || age > holderSilence
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/rpc/apierror"
 	"github.com/weir-project/weir/internal/rpc/outcome"
+	"github.com/weir-project/weir/leader"
 )
 
 // fullFacts sets every field, to detect any that the conversion drops.
@@ -276,9 +277,10 @@ func TestAReadIsNeverAnUnknownOutcome(t *testing.T) {
 
 func TestRejectedRegistrationCarriesARetryDelay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := apitest.New(t, 1, func(config *server.Config) {
-			config.TimeLeft = func(inc fsm.Incarnation) (time.Duration, bool) { return 1800 * time.Millisecond, inc == 7<<36+1 }
-		})
+		c := apitest.New(t, 1)
+		c.Server("s1").SetHooks(apitest.Hooks{Lease: func(inc fsm.Incarnation) (leader.LeaseInfo, bool) {
+			return leader.LeaseInfo{ExpiresIn: 1800 * time.Millisecond}, inc == 7<<36+1
+		}})
 		c.Log.Seed(t)
 		_, err := weirv1.NewNodeSessionClient(c.Conn("s1")).Register(within(t, 20*time.Second), &weirv1.RegisterRequest{
 			Header: header("x"), Node: "n1", LeaseMs: 2000, ClockClass: 1, Protocol: 1,

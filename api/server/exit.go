@@ -52,13 +52,10 @@ func exitOf(command fsm.Command) *fsm.Exit {
 func (s *Server) proposeExit(
 	ctx context.Context, h *weirv1.RequestHeader, command fsm.Command, exit *fsm.Exit,
 ) (fsm.Verdict, error) {
-	if exit == nil || exit.Incarnation == 0 || s.config.Exits == nil {
+	if exit == nil || exit.Incarnation == 0 || !s.wouldAccept(command, exit) {
 		return s.host.Propose(ctx, h, command)
 	}
-	if !s.wouldAccept(command, exit) {
-		return s.host.Propose(ctx, h, command)
-	}
-	waited, err := s.config.Exits.AwaitEffects(ctx, exit.Incarnation)
+	waited, err := s.leader.AwaitEffects(ctx, exit.Incarnation)
 	if err != nil {
 		return fsm.Verdict{}, &apierror.Error{
 			Kind: apierror.NotReady, Err: err,

@@ -27,20 +27,10 @@ const (
 	transferWait = 1800 * time.Millisecond
 )
 
-// noteCarrier is an optional interface of a [Backend], which carries a follower's note to the leader without the API.
-type noteCarrier interface {
-	SetNote(term uint64, note []byte)
-	NoteOf(id fsm.ServerID) []byte
-}
-
 // appealOf returns a follower's appeal to this server, if it leads.
 func (s *Server) appealOf(id fsm.ServerID) (reach.Appeal, bool) {
 	var appeal reach.Appeal
-	notes, ok := s.replica.(noteCarrier)
-	if !ok {
-		return appeal, false
-	}
-	note := notes.NoteOf(id)
+	note := s.replica.NoteOf(id)
 	found := len(note) > 0 && json.Unmarshal(note, &appeal) == nil
 	return appeal, found
 }
@@ -77,7 +67,7 @@ func (h *handover) step(ctx context.Context) {
 		}
 		s.config.Logger.Warn("transferring leadership, because other servers cannot call this server's API",
 			"to", id, "address", s.host.AddressOf(s.config.ID))
-		_, err := s.membership().TransferLeadership(ctx, id)
+		_, err := s.replica.TransferLeadership(ctx, id)
 		if err == nil {
 			return
 		}
@@ -87,10 +77,6 @@ func (h *handover) step(ctx context.Context) {
 }
 
 func (h *handover) appeal(term uint64, own reach.Standing) {
-	notes, ok := h.server.replica.(noteCarrier)
-	if !ok {
-		return
-	}
 	var note []byte
 	if h.server.routeToLeader().broken {
 		appeal := reach.Appeal{Standing: own}
@@ -99,7 +85,7 @@ func (h *handover) appeal(term uint64, own reach.Standing) {
 		}
 		note, _ = json.Marshal(appeal) // its fields cannot fail
 	}
-	notes.SetNote(term, note)
+	h.server.replica.SetNote(term, note)
 }
 
 // successors returns the servers to which this leader should hand over, beginning with an operator's choice.

@@ -36,7 +36,7 @@ func (s *Server) awaitTurn(ctx context.Context, req *weirv1.RequestBarrierReques
 		b, _ := view.GroupBarrierNamed(group, req.GetName())
 		return b.Begun() || b.Result == fsm.BarrierWritten // a retry, which opens nothing
 	}
-	if view, ok := s.host.Applied(); ok {
+	if view, ok := s.host.AppliedView(); ok {
 		if group, found := view.Group(req.GetGroup()); found && !hasTurn(view, &group) {
 			_, _, _, _ = s.awaitGroup(ctx, &weirv1.GetGroupBarrierRequest{Group: req.GetGroup(), WaitMs: turnWaitMS}, hasTurn) //nolint:dogsled // see above
 		}
@@ -49,7 +49,7 @@ const moveWaitMS = 5_000
 // awaitArrivals holds the move of a shard back while a barrier is stopping its group. Each move drops an arrival, so a series of them
 // would keep the other shards waiting. It is best effort, like awaitTurn.
 func (s *Server) awaitArrivals(ctx context.Context, op *weirv1.OperatorSpec) {
-	view, ok := s.host.Applied()
+	view, ok := s.host.AppliedView()
 	if !ok || op.GetKind() != weirv1.OperatorKind_OPERATOR_KIND_MOVE {
 		return
 	}
@@ -76,7 +76,7 @@ func (s *Server) CancelBarrier(ctx context.Context, req *weirv1.CancelBarrierReq
 // barrierOfVerdict cannot fail, because the request has been applied.
 func (s *Server) barrierOfVerdict(ctx context.Context, v fsm.Verdict) *weirv1.GroupBarrier {
 	f := v.Facts
-	if view, ok := s.host.Applied(); ok {
+	if view, ok := s.host.AppliedView(); ok {
 		if b, known := view.GroupBarrier(fsm.BarrierKey{Changefeed: f.ChangefeedID, Run: f.Run, At: f.At}); known {
 			out := render.GroupBarrier(view, f.Changefeed, b, s.config.Wall())
 			render.AddArrivals(out, view, b, seesArrivalsOf(ctx, f.Changefeed))

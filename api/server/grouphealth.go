@@ -8,24 +8,12 @@ import (
 
 	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/liveness"
 	"github.com/weir-project/weir/internal/rpc/apierror"
 	"github.com/weir-project/weir/leader/grouphealth"
 	"github.com/weir-project/weir/leader/scheduler"
 )
-
-// contactSource is an optional extension of SoftState.
-type contactSource interface {
-	Contact(view *fsm.View, n *fsm.Node) (liveness.Contact, bool)
-}
-
-// reportSource is another.
-type reportSource interface {
-	LastProgress(ended *fsm.PlacementRecord) (session.Progress, bool)
-	HearsNumbers(view *fsm.View, group fsm.ChangefeedID) bool
-}
 
 // evaluateGroup computes a group's health. Call it through s.evaluations.
 func (s *Server) evaluateGroup(ctx context.Context, view *fsm.View, group fsm.Changefeed) (grouphealth.Health, error) {
@@ -52,24 +40,18 @@ func (s *Server) Observe(ctx context.Context, view *fsm.View, wait time.Duration
 
 func (s *Server) groupEvaluator(view *fsm.View, group fsm.Changefeed) *grouphealth.Evaluator {
 	in := grouphealth.Input{View: view, WallMS: s.config.Wall(), Rejections: s.rejectionsOf(view, group.Name)}
-	if s.config.Soft != nil && s.host.Leadership().Leading {
-		in.Progress = s.config.Soft.Progress
+	if s.host.Leadership().Leading {
+		in.Progress = s.leader.Progress
 	}
-	if source, ok := s.config.Soft.(contactSource); ok {
-		in.Contact = func(n *fsm.Node) liveness.Contact {
-			contact, leading := source.Contact(view, n)
-			contact.Heard = contact.Heard || !leading
-			return contact
-		}
+	in.Contact = func(n *fsm.Node) liveness.Contact {
+		contact, leading := s.leader.Contact(view, n)
+		contact.Heard = contact.Heard || !leading
+		return contact
 	}
-	if source, ok := s.config.Soft.(reportSource); ok {
-		in.LastProgress = source.LastProgress
-		in.ReportsNumbers = sync.OnceValue(func() bool { return source.HearsNumbers(view, group.ID) })
-	}
-	if source, ok := s.config.Soft.(watermarkSource); ok {
-		info, _ := source.Watermark(group.ID)
-		in.LacksNumberFor = info.Incomplete
-	}
+	in.LastProgress = s.leader.LastProgress
+	in.ReportsNumbers = sync.OnceValue(func() bool { return s.leader.HearsNumbers(view, group.ID) })
+	watermark, _ := s.leader.Watermark(group.ID)
+	in.LacksNumberFor = watermark.Incomplete
 	in.Suspects = func() (all []grouphealth.Suspect) {
 		for _, n := range scheduler.SuspectsOf(view, group.ID) {
 			all = append(all, grouphealth.Suspect{Node: n.Node, Failures: n.Failures, LastMS: n.LastMS, Reason: n.Reason, Detail: n.Detail})
@@ -94,7 +76,7 @@ func (s *Server) renderGroup(e *evaluatedGroup) *weirv1.Group {
 		out.Barrier = s.renderGroupBarrier(view, group, b)
 	}
 	out.Watermark = int64(group.Watermark.TS)
-	if source, ok := s.config.Soft.(reportSource); out.GetWatermark() > 0 || ok && source.HearsNumbers(view, group.ID) {
+	if out.GetWatermark() > 0 || s.leader.HearsNumbers(view, group.ID) {
 		out.WatermarkHolder = s.watermarkHolder(view, group)
 	}
 	render.AddWorstShards(out, h)

@@ -9,11 +9,6 @@ import (
 	"github.com/weir-project/weir/leader"
 )
 
-// watermarkSource is an optional extension of SoftState.
-type watermarkSource interface {
-	Watermark(id fsm.ChangefeedID) (leader.WatermarkInfo, bool)
-}
-
 // GetWatermark implements weir.v1.
 func (s *Server) GetWatermark(ctx context.Context, req *weirv1.GetWatermarkRequest) (*weirv1.GetWatermarkResponse, error) {
 	view, header, group, err := s.awaitGroup(ctx, req, func(_ *fsm.View, group *fsm.Changefeed) bool {
@@ -27,11 +22,7 @@ func (s *Server) GetWatermark(ctx context.Context, req *weirv1.GetWatermarkReque
 
 // watermarkHolder returns nil unless this server leads, and has tried to advance the watermark.
 func (s *Server) watermarkHolder(view *fsm.View, group fsm.Changefeed) *weirv1.WatermarkHolder {
-	source, ok := s.config.Soft.(watermarkSource)
-	if !ok {
-		return nil
-	}
-	info, ok := source.Watermark(group.ID)
+	info, ok := s.leader.Watermark(group.ID)
 	if !ok {
 		return nil
 	}
@@ -59,11 +50,7 @@ func (s *Server) watermarkHolder(view *fsm.View, group fsm.Changefeed) *weirv1.W
 }
 
 func (s *Server) hears(view *fsm.View, inc fsm.Incarnation) bool {
-	source, ok := s.config.Soft.(contactSource)
-	if !ok {
-		return true
-	}
 	node, _ := view.NodeOf(inc)
-	contact, _ := source.Contact(view, &node)
+	contact, _ := s.leader.Contact(view, &node)
 	return contact.Heard && !contact.Silent
 }

@@ -9,21 +9,13 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// healthSource is an optional extension of SoftState.
-type healthSource interface {
-	Health(ctx context.Context, view *fsm.View, feed fsm.Changefeed) (health.Health, bool)
-}
-
 // maxConcernsInHealth bounds ChangefeedHealth.concerns.
 const maxConcernsInHealth = 20
 
 // healthOf returns a changefeed's health. That of a running changefeed depends on heartbeats, which only the leader receives, so
 // a follower does not know it. The result then has only the concerns that follow from the replicated state.
 func (s *Server) healthOf(ctx context.Context, view *fsm.View, feed fsm.Changefeed) (h health.Health, known bool) {
-	if source, ok := s.config.Soft.(healthSource); ok {
-		h, known = source.Health(ctx, view, feed)
-	}
-	if known {
+	if h, known = s.leader.Health(ctx, view, feed); known {
 		return h, true
 	}
 	return health.Evaluate(health.Input{View: view, NowMS: s.config.Wall()}, feed), feed.Status != fsm.ChangefeedRunning

@@ -90,11 +90,6 @@ func (s *Server) recordCall(req, resp any) {
 	}
 }
 
-// groupRateSource is an optional extension of SoftState.
-type groupRateSource interface {
-	GroupRate(view *fsm.View, group fsm.ChangefeedID) (uint64, bool)
-}
-
 // historySource implements history.Source.
 type historySource struct{ server *Server }
 
@@ -120,10 +115,8 @@ func (h historySource) samples(ctx context.Context, view *fsm.View, groups []*ev
 		if lag := counts.GetLag(); lag != nil {
 			sample.Set(history.LagSeconds, float64(lag.GetLagMs())/1000)
 		}
-		if source, ok := h.server.config.Soft.(groupRateSource); ok {
-			if rate, measured := source.GroupRate(e.view, e.group.ID); measured {
-				sample.Set(history.RowsPerSecond, float64(rate))
-			}
+		if rate, measured := h.server.leader.GroupRate(e.view, e.group.ID); measured {
+			sample.Set(history.RowsPerSecond, float64(rate))
 		}
 		samples = append(samples, sample)
 	}
@@ -163,11 +156,7 @@ func (h historySource) Peers() map[fsm.ServerID]weirv1.HistoryClient {
 }
 
 func (h historySource) DiskLow() bool {
-	w, ok := h.server.replica.(Watchdog)
-	if !ok {
-		return false
-	}
-	state := w.Disk().GetState()
+	state := h.server.replica.Disk().GetState()
 	return state == weirv1.DiskState_DISK_STATE_LOW || state == weirv1.DiskState_DISK_STATE_FULL
 }
 

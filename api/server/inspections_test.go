@@ -12,13 +12,12 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/changefeed/health"
 	"github.com/weir-project/weir/dispatcher/changefeed/inspection"
-	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
 )
 
 // inspectedState stands in for the leader's loop: it records inspections, and derives health from them.
 type inspectedState struct {
-	server.SoftState
+	server.Leader
 
 	mu       sync.Mutex
 	sources  map[string]*health.Source
@@ -37,8 +36,6 @@ func (s *inspectedState) Health(_ context.Context, view *fsm.View, feed fsm.Chan
 	return health.Evaluate(health.Input{View: view, NowMS: 1, Source: s.sources[feed.Name]}, feed), true
 }
 
-func (*inspectedState) Schemes(fsm.Incarnation) *session.Schemes { return nil }
-
 // withPausedChangefeeds runs a test on a cluster that inspects sources. sources has the changefeeds' URIs by name.
 func withPausedChangefeeds(t *testing.T, sources map[string]string, run func(*testing.T, *slotFixture, *inspectedState)) {
 	state := &inspectedState{sources: map[string]*health.Source{}, failures: map[string]string{}}
@@ -51,7 +48,7 @@ func withPausedChangefeeds(t *testing.T, sources map[string]string, run func(*te
 		run(t, w, state)
 	}, func(c *server.Config) {
 		if c.ID == "s1" {
-			state.SoftState, c.Soft = c.Soft, state
+			state.Leader, c.Leader = c.Leader, state
 		}
 	})
 }

@@ -76,7 +76,7 @@ func (s *Server) toStatus(err error, mutates bool) *status.Status {
 	}
 	r := s.toWireError(err, mutates)
 	r.facts[outcome.FactServer] = string(s.config.ID)
-	if view, ok := s.host.Applied(); ok {
+	if view, ok := s.host.AppliedView(); ok {
 		render.PutNumber(r.facts, outcome.FactLogTime, view.RequestTimeMS())
 	}
 	return r.status()

@@ -2,45 +2,55 @@ package server
 
 import (
 	"context"
-	"iter"
 	"time"
 
+	"github.com/weir-project/weir/api/internal/watch"
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/dispatcher/changefeed/health"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/liveness"
+	"github.com/weir-project/weir/internal/rpc/host"
+	"github.com/weir-project/weir/leader"
+	"github.com/weir-project/weir/leader/scheduler"
 )
 
-// Backend is this server's Raft replica. It may also implement [Membership], [Watchdog] and [Log].
+// Backend is this server's Raft replica.
 //
 // Its errors should wrap an *[Error], or an error whose method Reason() string returns the reason code of a [Kind]. Any other
 // error is an unknown outcome for a mutation, and an internal error for a read.
 type Backend interface {
-	// Propose stamps the term, appends the commands to the log and returns one verdict per proposal, in order.
-	Propose(ctx context.Context, proposals ...fsm.Proposal) ([]fsm.Verdict, error)
-	// Read performs a linearizable read. It succeeds only on the leader.
-	Read(ctx context.Context) (*fsm.View, error)
-	// Local returns this server's applied state and the time since it was last known to be current. ok is false until a
-	// state is available.
-	Local() (view *fsm.View, age time.Duration, ok bool)
-	// StateAt returns the state right after the log entry at index. It fails with IndexTooOld, with the oldest retained index
-	// in Have, or with IndexNotYet, with the newest.
-	StateAt(ctx context.Context, index uint64) (*fsm.View, error)
+	host.Replica
+	watch.Log
+
 	// HashAt returns the state hash after the entry at index; ok is false if the index is outside the retained range.
 	HashAt(index uint64) (hash fsm.Digest, ok bool)
-	// Contact reports whether the server hears from the leader, or is the leader and has a quorum. age is the time since the
-	// last contact. A server without contact serves only stale reads and its own status.
-	Contact() (ok bool, age time.Duration)
-	Leadership() Leadership
-	AppliedIndex() uint64
-	Members() []RaftMember
-}
+	// DifferingServers returns the members whose state differs from this server's, each with the index of the comparison.
+	// disputed means that no majority has confirmed this server's state since.
+	DifferingServers() (servers map[fsm.ServerID]uint64, disputed bool)
+	// ConfirmState fails if this server's state at index may be wrong, and so must not be copied.
+	ConfirmState(ctx context.Context, index uint64) error
+	// Restoring reports whether this server leads a restored cluster that has yet to begin its generation.
+	Restoring() bool
+	// Lineage identifies the restore that the cluster descends from.
+	Lineage() string
+	// Disk describes this server's disk. It must not block.
+	Disk() *weirv1.DiskStatus
 
-// Leadership is this server's view of the current term and leader.
-type Leadership struct {
-	Term uint64
-	// Leading is true if this server is the leader and has applied its own BeginTerm.
-	Leading bool
-	// Leader is empty if none is known.
-	Leader fsm.ServerID
+	Members() []RaftMember
+	// MemberStates returns the servers by id. The caller fills in Address and Leader.
+	MemberStates() []*weirv1.MemberState
+	// Lag reports how far a follower is behind. Only the leader knows; other servers return zeros.
+	Lag(id fsm.ServerID) (entries uint64, lagging bool)
+	// DirectoryConflict returns a reason code and an explanation if a member's data directory does not fit this cluster.
+	DirectoryConflict(id fsm.ServerID) (reason, detail string)
+	// CheckRemoval rejects a removal that would put quorum at risk.
+	CheckRemoval(ctx context.Context, id fsm.ServerID) error
+	// TransferLeadership returns the new leader. An empty id selects any caught-up voter.
+	TransferLeadership(ctx context.Context, id fsm.ServerID) (fsm.ServerID, error)
+	// SetNote sends a follower's note to the leader without the API, and NoteOf reads it there.
+	SetNote(term uint64, note []byte)
+	NoteOf(id fsm.ServerID) []byte
 }
 
 // RaftMember is a server of the Raft configuration.
@@ -50,46 +60,26 @@ type RaftMember struct {
 	Voter   bool
 }
 
-// Sessions serves node sessions while this server is the leader.
-type Sessions interface {
-	// Serve runs a session until the stream fails, the context is done or the term ends.
+// Leader serves the nodes' sessions, and has the unreplicated state that they yield. [leader.Leader] implements it, and documents
+// its methods. On a follower, they know nothing.
+type Leader interface {
+	host.Leader
+
 	Serve(ctx context.Context, stream session.LeaderStream, hello session.Hello) error
-}
+	AcceptsSessions() bool
+	AwaitEffects(ctx context.Context, inc fsm.Incarnation) (time.Duration, error)
+	Contact(view *fsm.View, n *fsm.Node) (liveness.Contact, bool)
+	NoteApplicant(group string)
 
-// Exits lets the leader wait out the in-flight writes of exited processes.
-type Exits interface {
-	// AwaitEffects blocks until the in-flight writes of an incarnation whose process has exited can no longer take effect.
-	// It returns the time since this leader first learned of the exit. It fails if the context is done or this server is not
-	// the leader.
-	AwaitEffects(ctx context.Context, incarnation fsm.Incarnation) (time.Duration, error)
-}
+	Health(ctx context.Context, view *fsm.View, feed fsm.Changefeed) (health.Health, bool)
+	TableHealth(ctx context.Context, view *fsm.View, feed fsm.Changefeed) func(fsm.Table) health.TableStatus
+	Watermark(id fsm.ChangefeedID) (leader.WatermarkInfo, bool)
+	LastProgress(ended *fsm.PlacementRecord) (session.Progress, bool)
+	HearsNumbers(view *fsm.View, group fsm.ChangefeedID) bool
+	GroupRate(view *fsm.View, group fsm.ChangefeedID) (rate uint64, measured bool)
+	ShardRate(row fsm.Dispatcher) uint64
 
-// LeaseState is the leader's view of a node's lease. The fields correspond to those of weirv1.Lease.
-type LeaseState struct {
-	HeardAge     time.Duration
-	Named        bool
-	GateOpen     bool
-	GateReason   string
-	SetHashEqual bool
-	// ExpiresIn is the time until the node's dispatchers may be reassigned, unless the lease is renewed. Silenced means that
-	// heartbeats arrive but no longer renew the lease.
-	ExpiresIn time.Duration
-	Silenced  bool
-}
-
-// SoftState is the leader's unreplicated state. On a follower both methods return false.
-type SoftState interface {
-	Progress(dispatcher fsm.DispatcherID) (session.Progress, bool)
-	Lease(incarnation fsm.Incarnation) (LeaseState, bool)
-}
-
-// Log is an optional interface of a [Backend] that reads the committed log. The services Changes and Overview need it.
-type Log interface {
-	// Entries yields the entries that hold commands, from after+1 to through, which must be applied. It stops after yielding
-	// an error, which is IndexTooOld if an entry has been compacted.
-	Entries(ctx context.Context, after, through uint64) iter.Seq2[fsm.Entry, error]
-	// OldestIndex returns the lowest index that [Backend.StateAt] accepts.
-	OldestIndex() (uint64, error)
-	// Changed returns a channel that is closed when the next entry or snapshot is applied.
-	Changed() <-chan struct{}
+	ExplainPlacement(id fsm.DispatcherID) (scheduler.Explanation, bool)
+	NextAttempts(group fsm.ChangefeedID) map[fsm.DispatcherID]uint64
+	DryRun() (scheduler.Plan, bool)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/leader"
 )
 
 // collect lists with small pages and returns the ids in order.
@@ -124,8 +125,8 @@ func TestADispatcherShowsOwnerProgressAndWhatHoldsIt(t *testing.T) {
 			Progress: func(id fsm.DispatcherID) (session.Progress, bool) {
 				return session.Progress{Dispatcher: id, Epoch: epoch, Position: fsm.At(9), LagMS: -1, Rows: 3, Idle: true}, id == 1 || id == 5
 			},
-			Lease: func(fsm.Incarnation) (server.LeaseState, bool) {
-				return server.LeaseState{HeardAge: 30 * time.Millisecond, Named: true, GateOpen: true, SetHashEqual: true}, true
+			Lease: func(fsm.Incarnation) (leader.LeaseInfo, bool) {
+				return leader.LeaseInfo{Heard: true, HeardAge: 30 * time.Millisecond, Named: true, GateOpen: true, SetHashEqual: true}, true
 			},
 		})
 		cl := c.Client()

@@ -9,25 +9,13 @@ import (
 	"github.com/weir-project/weir/internal/rpc/apierror"
 )
 
-// Membership is an optional interface of a [Backend] that inspects and changes the Raft configuration.
-type Membership interface {
-	// MemberStates returns the servers by id. The caller fills in Address and Leader.
-	MemberStates() []*weirv1.MemberState
-	// CheckRemoval rejects a removal that would put quorum at risk.
-	CheckRemoval(ctx context.Context, id fsm.ServerID) error
-	// TransferLeadership returns the new leader. An empty id selects any caught-up voter.
-	TransferLeadership(ctx context.Context, id fsm.ServerID) (fsm.ServerID, error)
-	// Lineage identifies the restore that the cluster descends from.
-	Lineage() string
-}
-
 // ListMembers implements weir.v1.
 func (s *Server) ListMembers(ctx context.Context, req *weirv1.ListMembersRequest) (*weirv1.ListMembersResponse, error) {
 	view, header, err := s.view(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	members, leader := s.membership().MemberStates(), s.host.Leadership().Leader
+	members, leader := s.replica.MemberStates(), s.host.Leadership().Leader
 	for _, m := range members {
 		row, _ := view.Server(fsm.ServerID(m.GetId()))
 		m.Address, m.Leader = row.Address, m.GetId() == string(leader)
@@ -61,7 +49,7 @@ func (s *Server) Join(ctx context.Context, req *weirv1.JoinRequest) (*weirv1.Joi
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.JoinResponse{Header: s.verdictHeader(v), Cluster: cluster, Lineage: s.membership().Lineage()}, nil
+	return &weirv1.JoinResponse{Header: s.verdictHeader(v), Cluster: cluster, Lineage: s.replica.Lineage()}, nil
 }
 
 // RemoveServer implements weir.v1.
@@ -69,7 +57,7 @@ func (s *Server) RemoveServer(ctx context.Context, req *weirv1.RemoveServerReque
 	s.removing.Lock()
 	defer s.removing.Unlock()
 	id := fsm.ServerID(req.GetId())
-	if err := s.membership().CheckRemoval(ctx, id); err != nil {
+	if err := s.replica.CheckRemoval(ctx, id); err != nil {
 		return nil, err
 	}
 	v, err := s.host.Propose(ctx, req.GetHeader(), &fsm.RemoveServer{Server: id})
@@ -83,37 +71,9 @@ func (s *Server) RemoveServer(ctx context.Context, req *weirv1.RemoveServerReque
 func (s *Server) TransferLeadership(
 	ctx context.Context, req *weirv1.TransferLeadershipRequest,
 ) (*weirv1.TransferLeadershipResponse, error) {
-	leader, err := s.membership().TransferLeadership(ctx, fsm.ServerID(req.GetId()))
+	leader, err := s.replica.TransferLeadership(ctx, fsm.ServerID(req.GetId()))
 	if err != nil {
 		return nil, err
 	}
 	return &weirv1.TransferLeadershipResponse{Header: s.localHeader(), Leader: string(leader)}, nil
 }
-
-func (s *Server) membership() Membership {
-	if m, ok := s.replica.(Membership); ok {
-		return m
-	}
-	return fixedMembership{s.replica}
-}
-
-// fixedMembership serves a Backend that does not implement Membership.
-type fixedMembership struct{ replica Backend }
-
-func (f fixedMembership) MemberStates() []*weirv1.MemberState {
-	var members []*weirv1.MemberState
-	for _, m := range f.replica.Members() {
-		members = append(members, &weirv1.MemberState{Id: string(m.ID), RaftAddress: m.Address, Voter: m.Voter})
-	}
-	return members
-}
-
-func (fixedMembership) CheckRemoval(context.Context, fsm.ServerID) error {
-	return &apierror.Error{Kind: apierror.BadRequest, Text: "this server's membership is fixed"}
-}
-
-func (f fixedMembership) TransferLeadership(ctx context.Context, id fsm.ServerID) (fsm.ServerID, error) {
-	return "", f.CheckRemoval(ctx, id)
-}
-
-func (fixedMembership) Lineage() string { return "" }

@@ -47,7 +47,7 @@ func (s *Server) readsEmptyState(req any) bool {
 	if !reads || q.GetRead().GetConsistency() != weirv1.Consistency_CONSISTENCY_STALE {
 		return false
 	}
-	view, ok := s.host.Applied()
+	view, ok := s.host.AppliedView()
 	return ok && view.Meta().Generation == 0
 }
 
@@ -56,11 +56,11 @@ const currentFor = time.Minute
 
 // checkMinLevel rejects a call if the local state is below the level. A server without a state leaves the error to the handler.
 func (s *Server) checkMinLevel() error {
-	if view, ok := s.host.Applied(); !ok || view.Meta().Level >= fsm.MinLevel {
+	if view, ok := s.host.AppliedView(); !ok || view.Meta().Level >= fsm.MinLevel {
 		return nil // nearly every call ends here, without the cost of the age
 	}
 	_, age, _ := s.replica.Local()
-	view, ok := s.host.Applied() // after the age, so that the view is at least as new as that says
+	view, ok := s.host.AppliedView() // after the age, so that the view is at least as new as that says
 	if !ok || view.Meta().Level >= fsm.MinLevel {
 		return nil
 	}

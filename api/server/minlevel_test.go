@@ -100,6 +100,8 @@ type unfounded struct{ server.Backend }
 
 func (unfounded) Local() (*fsm.View, time.Duration, bool) { return fsm.New().View(), 0, true }
 
+func (unfounded) AppliedView() (*fsm.View, bool) { return fsm.New().View(), true }
+
 // replaying is a server that has restarted, and has not yet reached the entries that raised the level.
 type replaying struct{ server.Backend }
 

@@ -94,18 +94,13 @@ func (s *Server) troubledShards(view *fsm.View, group fsm.Changefeed) (stalled, 
 	return stalled, lagging
 }
 
-// tableHealthSource is an optional extension of SoftState.
-type tableHealthSource interface {
-	TableHealth(ctx context.Context, view *fsm.View, feed fsm.Changefeed) func(fsm.Table) health.TableStatus
-}
-
 // tableRenderer returns a function that gives the status of each table of a changefeed, or nil if this server cannot know it.
 func (s *Server) tableRenderer(ctx context.Context, view *fsm.View, feed fsm.Changefeed) func(fsm.Table) *weirv1.TableStatus {
 	var evaluate func(fsm.Table) health.TableStatus
 	if feed.Status != fsm.ChangefeedRunning {
 		evaluate = health.TableEvaluator(health.Input{View: view, NowMS: s.config.Wall()}, feed)
-	} else if source, ok := s.config.Soft.(tableHealthSource); ok {
-		evaluate = source.TableHealth(ctx, view, feed)
+	} else {
+		evaluate = s.leader.TableHealth(ctx, view, feed)
 	}
 	return func(table fsm.Table) *weirv1.TableStatus {
 		if evaluate == nil {

@@ -58,7 +58,7 @@ func commandOf(ctx context.Context, view *fsm.View, req mutation) (fsm.Command, 
 // verdictHeader returns the response header for a verdict.
 func (s *Server) verdictHeader(v fsm.Verdict) *weirv1.ResponseHeader {
 	h := &weirv1.ResponseHeader{Index: v.Index, Server: string(s.config.ID), Replayed: v.Replayed}
-	if view, ok := s.host.Applied(); ok {
+	if view, ok := s.host.AppliedView(); ok {
 		m := view.Meta()
 		h.Term, h.LogTimeMs = m.Term, view.RequestTimeMS()
 	}

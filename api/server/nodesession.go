@@ -21,9 +21,9 @@ import (
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/role"
 	"github.com/weir-project/weir/internal/rpc/apierror"
 	"github.com/weir-project/weir/internal/rpc/commands"
-	"github.com/weir-project/weir/internal/rpc/host"
 	"github.com/weir-project/weir/internal/rpc/nodewire"
 	"github.com/weir-project/weir/internal/rpc/outcome"
 )
@@ -50,9 +50,7 @@ func (s *Server) Register(ctx context.Context, req *weirv1.RegisterRequest) (*we
 	}
 	v, err := s.proposeExit(ctx, req.GetHeader(), command, exitOf(command))
 	if err != nil {
-		if leader, ok := s.config.Soft.(interface{ NoteApplicant(group string) }); ok {
-			leader.NoteApplicant(req.GetGroup())
-		}
+		s.leader.NoteApplicant(req.GetGroup())
 		return nil, err
 	}
 	if now, _, ok := s.replica.Local(); ok { // the earlier view may predate the cluster id
@@ -197,7 +195,7 @@ func (s *Server) Session(
 // never end.
 func (s *Server) serve(ctx context.Context, stream *leaderStream, hello session.Hello) error {
 	done := make(chan error, 1)
-	go func() { done <- s.config.Sessions.Serve(ctx, stream, hello) }()
+	go func() { done <- s.leader.Serve(ctx, stream, hello) }()
 	var err error
 	select {
 	case err = <-done:
@@ -248,24 +246,15 @@ func (s *Server) awaitHello(ctx context.Context, stream *leaderStream) (session.
 	}
 }
 
-// acceptsSessions reports whether this server can renew leases, provided that it leads.
-func (s *Server) acceptsSessions() bool {
-	if s.config.AcceptsSessions != nil {
-		return s.config.AcceptsSessions()
-	}
-	contact, _ := s.replica.Contact()
-	return contact
-}
-
 // sessionRejection returns the Close that rejects the session, or nil if this server can serve it.
-func (s *Server) sessionRejection(lead host.Leadership, hello session.Hello) *session.Close {
+func (s *Server) sessionRejection(lead role.Leadership, hello session.Hello) *session.Close {
 	if s.host.Stopping() {
 		return &session.Close{Reason: "SERVER_STOPPING", Text: "this server is shutting down; try another server"}
 	}
 	if err := s.checkMinLevel(); err != nil && lead.Leading {
 		return &session.Close{Reason: outcome.ReasonLevelTooLow, Text: err.Error()}
 	}
-	if lead.Leading && !s.acceptsSessions() {
+	if lead.Leading && !s.leader.AcceptsSessions() {
 		return &session.Close{Reason: outcome.ReasonNotLeader, Text: "this server was elected, but cannot renew leases now; try another server"}
 	}
 	if contact, _ := s.replica.Contact(); !contact && !lead.Leading {

@@ -19,9 +19,6 @@ const maxOwnershipPage = 100_000
 
 // ListOwnership implements weir.v1. Its page token holds a log index and the number of rows listed so far.
 func (s *Server) ListOwnership(ctx context.Context, req *weirv1.ListOwnershipRequest) (*weirv1.ListOwnershipResponse, error) {
-	if err := s.requireLog(); err != nil {
-		return nil, err
-	}
 	filters := hashStrings("ownership", req.GetChangefeed(), strconv.FormatUint(req.GetAtIndex(), 10))
 	if req.GetIncludeGroups() { // the token counts rows, so it is valid for only one of the two lists
 		filters++
@@ -64,7 +61,7 @@ func (s *Server) ListOwnership(ctx context.Context, req *weirv1.ListOwnershipReq
 		resp.NextPageToken = pageToken{filters: filters, after: string(next)}.String()
 	}
 	resp.Header, resp.AtIndex = header, index
-	resp.OldestIndex, err = s.log.OldestIndex()
+	resp.OldestIndex, err = s.replica.OldestIndex()
 	return resp, err
 }
 

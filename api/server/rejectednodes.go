@@ -99,7 +99,7 @@ func (s *Server) noteCountMismatch(ctx context.Context, group *fsm.Changefeed) {
 
 // existingGroup returns "" unless the group exists, so that a caller cannot fill the table and the metrics with invented names.
 func (s *Server) existingGroup(name string) string {
-	view, ok := s.host.Applied()
+	view, ok := s.host.AppliedView()
 	if !ok {
 		return ""
 	}
@@ -114,7 +114,7 @@ func (s *Server) noteRejectedNode(group, node string, f *failure) {
 		NextStep:  redact.Truncated(errorcodes.Explain(f.reason, f.Message).NextStep, maxText),
 		Transient: slices.Contains([]string{fsm.NodeLive.String(), fsm.ExitTooRecent.String(), outcome.ReasonOverloaded}, f.reason),
 	}
-	if view, ok := s.host.Applied(); ok {
+	if view, ok := s.host.AppliedView(); ok {
 		r.Index = view.Meta().Index
 	}
 	s.rejections.Add(r, clock.Wall())

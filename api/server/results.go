@@ -93,7 +93,7 @@ func (in *intake) finish(ctx context.Context, resp any, err error) {
 
 // shardsNamedBy returns GROUP/SHARD for each shard that a request names by its id.
 func (s *Server) shardsNamedBy(req any) (names []string) {
-	view, ok := s.host.Applied()
+	view, ok := s.host.AppliedView()
 	if !ok {
 		return nil
 	}

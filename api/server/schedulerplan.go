@@ -6,14 +6,7 @@ import (
 	"github.com/weir-project/weir/api/internal/render"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/leader/scheduler"
 )
-
-// planSource is an optional extension of SoftState. Both methods return false unless this server is the leader.
-type planSource interface {
-	ExplainPlacement(id fsm.DispatcherID) (scheduler.Explanation, bool)
-	DryRun() (scheduler.Plan, bool)
-}
 
 // maxPlanned bounds the steps and the checks in a response. After a restart, one round can place many more dispatchers.
 const maxPlanned = 1000
@@ -24,11 +17,7 @@ func (s *Server) GetPlan(ctx context.Context, req *weirv1.GetPlanRequest) (*weir
 	if err != nil {
 		return nil, err
 	}
-	var plan scheduler.Plan
-	source, leads := s.config.Soft.(planSource)
-	if leads {
-		plan, leads = source.DryRun()
-	}
+	plan, leads := s.leader.DryRun()
 	if !leads {
 		return nil, s.host.NotLeader(s.host.Leadership())
 	}
@@ -83,11 +72,7 @@ func stepOn(view *fsm.View, action string, ids []fsm.DispatcherID) *weirv1.Plann
 
 // explainPlacement returns the scheduler's account of a dispatcher, or nil if this server has none.
 func (s *Server) explainPlacement(id fsm.DispatcherID) *weirv1.PlacementExplanation {
-	source, ok := s.config.Soft.(planSource)
-	if !ok {
-		return nil
-	}
-	e, ok := source.ExplainPlacement(id)
+	e, ok := s.leader.ExplainPlacement(id)
 	if !ok {
 		return nil
 	}

@@ -31,7 +31,7 @@ type sighting struct {
 // checkCallersCluster returns a gRPC status if the call is meant for another cluster.
 func (s *Server) checkCallersCluster(ctx context.Context) error {
 	wanted := metadata.ValueFromIncomingContext(ctx, outcome.MetaCluster)
-	view, ok := s.host.Applied()
+	view, ok := s.host.AppliedView()
 	if len(wanted) == 0 || !ok {
 		return nil
 	}

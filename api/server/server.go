@@ -72,7 +72,7 @@ type Server struct {
 
 	config  Config
 	replica Backend
-	log     Log // nil if the backend cannot read its log
+	leader  Leader
 	limits  Limits
 	peers   *conns.Pool
 	// lanes carry forwarded calls, and workerLanes those of workers.
@@ -134,7 +134,7 @@ func New(config Config) (*Server, error) {
 	}
 	dialing := conns.Config{Credentials: config.PeerCredentials, Dial: config.PeerDial}
 	s := &Server{
-		config: config, replica: config.Backend, limits: config.Limits.withDefaults(),
+		config: config, replica: config.Backend, leader: config.Leader, limits: config.Limits.withDefaults(),
 		health: health.NewServer(),
 		peers:  conns.New(dialing),
 		quotas: quota.NewTable(), certificates: grpctls.StoreOf(config.Credentials),
@@ -188,24 +188,18 @@ func (s *Server) assemble() {
 	c := &s.config
 	s.clocks = wallclocks.New(string(c.ID), c.Wall)
 	c.Wall = func() int64 { return s.clocks.AgreedMS(clock.Wall()) }
-	s.log, _ = s.replica.(Log)
 	s.host = host.New(host.Config{
-		ID: c.ID, Replica: s.replica, Soft: c.Soft, Timers: c.Timers, Logger: c.Logger, Wall: c.Wall, Tick: c.Tick, TimeLeft: c.TimeLeft,
-		Silent:     s.silent,
-		Leadership: func() host.Leadership { return host.Leadership(s.replica.Leadership()) },
+		ID: c.ID, Replica: s.replica, Leader: s.leader, Timers: c.Timers, Logger: c.Logger, Wall: c.Wall, Tick: c.Tick, Silent: s.silent,
 	})
 	s.audit = audit.New(c.Logger.Named("audit"), cmp.Or(c.ChangeLogger, c.Logger).Named("audit"))
 	s.coordinator = c.Coordinator(coordination.Server{Host: s.host, MaxCommand: s.limits.Command, HeardAge: s.heardAge, Health: s.healthToProto})
-	s.watches = watch.New(s.host, s.log, s.limits.Watchers, s.limits.WatchBuffer)
+	s.watches = watch.New(s.host, s.replica, s.limits.Watchers, s.limits.WatchBuffer)
 	s.history = history.New(s.host, historySource{s}, c.HistoryDir)
 }
 
 func (s *Server) heardAge(inc fsm.Incarnation) (time.Duration, bool) {
-	if s.config.Soft == nil {
-		return 0, false
-	}
-	lease, ok := s.config.Soft.Lease(inc)
-	return lease.HeardAge, ok
+	lease, _ := s.leader.Lease(inc)
+	return lease.HeardAge, lease.Heard
 }
 
 func (s *Server) options() []grpc.ServerOption {
@@ -365,7 +359,7 @@ func (s *Server) syncWithLeadership() {
 	contact, _ := s.replica.Contact()
 	s.setHealth(HealthReady, contact && (lead.Leading || (lead.Leader != "" && lead.Leader != s.config.ID)))
 	s.setHealth(HealthLeader, contact && lead.Leading)
-	serves := lead.Leading && s.acceptsSessions()
+	serves := lead.Leading && s.leader.AcceptsSessions()
 	if serves {
 		s.hashMembers()
 	}

@@ -36,7 +36,7 @@ func (s *Server) ListShards(ctx context.Context, req *weirv1.ListShardsRequest) 
 	resp := &weirv1.ListShardsResponse{Header: header}
 	evaluator := s.groupEvaluator(view, group)
 	nowMS, part := s.config.Wall(), strings.ToLower(req.GetNameContains())
-	attempts := sync.OnceValue(func() map[fsm.DispatcherID]uint64 { return s.nextAttempts(group) })
+	attempts := sync.OnceValue(func() map[fsm.DispatcherID]uint64 { return s.leader.NextAttempts(group.ID) })
 	for t, d := range selectShards(view, group, req.GetShard(), fsm.TableID(after)) {
 		if !strings.Contains(strings.ToLower(t.Name), part) {
 			continue
@@ -64,19 +64,6 @@ func (s *Server) ListShards(ctx context.Context, req *weirv1.ListShardsRequest) 
 	return resp, nil
 }
 
-// attemptSource is an optional extension of SoftState.
-type attemptSource interface {
-	NextAttempts(group fsm.ChangefeedID) map[fsm.DispatcherID]uint64
-}
-
-// nextAttempts returns the log times at which a group's failed shards may start again. Only the leader knows them.
-func (s *Server) nextAttempts(group fsm.Changefeed) map[fsm.DispatcherID]uint64 {
-	if source, ok := s.config.Soft.(attemptSource); ok {
-		return source.NextAttempts(group.ID)
-	}
-	return nil
-}
-
 // selectShards returns the shard with the given name or, without one, View.Shards from a page's start on. It does not look up the
 // dispatchers of earlier pages.
 func selectShards(view *fsm.View, group fsm.Changefeed, name string, after fsm.TableID) iter.Seq2[fsm.Table, fsm.Dispatcher] {
@@ -102,10 +89,7 @@ func selectShards(view *fsm.View, group fsm.Changefeed, name string, after fsm.T
 
 // addProgress adds what the shard's current owner has reported in its heartbeats.
 func (s *Server) addProgress(shard *weirv1.Shard, d fsm.Dispatcher) {
-	if s.config.Soft == nil {
-		return
-	}
-	p, ok := s.config.Soft.Progress(d.ID)
+	p, ok := s.leader.Progress(d.ID)
 	if !ok || p.Epoch != d.Epoch {
 		return
 	}
@@ -162,9 +146,6 @@ func (s *Server) WatchOwners(req *weirv1.WatchOwnersRequest, stream grpc.ServerS
 	if route := s.routeToLeader(); route.fenced && s.mustRelay(stream.Context(), route) {
 		return relayStream(s, weirv1.Groups_WatchOwners_FullMethodName, req, stream, route)
 	}
-	err := s.requireLog()
-	if err == nil {
-		err = s.watches.ServeOwners(stream.Context(), req, s.accountOf(stream.Context()).Query, stream.Send)
-	}
+	err := s.watches.ServeOwners(stream.Context(), req, s.accountOf(stream.Context()).Query, stream.Send)
 	return s.toStatus(err, false).Err()
 }

@@ -9,15 +9,6 @@ import (
 	"github.com/weir-project/weir/internal/rpc/outcome"
 )
 
-// StateChecker is an optional interface of a [Backend] that compares its state with those of the other servers.
-type StateChecker interface {
-	// DifferingServers returns the members whose state differs from this server's, each with the index of the comparison.
-	// disputed means that no majority has confirmed this server's state since.
-	DifferingServers() (servers map[fsm.ServerID]uint64, disputed bool)
-	// ConfirmState fails if this server's state at index may be wrong, and so must not be copied.
-	ConfirmState(ctx context.Context, index uint64) error
-}
-
 // PeerStatus calls GetServerStatus at another member.
 func (s *Server) PeerStatus(ctx context.Context, id fsm.ServerID) (*weirv1.GetServerStatusResponse, error) {
 	resp, err := s.memberStatus(ctx, &weirv1.Member{Id: string(id), Address: s.host.AddressOf(id)})
@@ -45,21 +36,9 @@ func checkResponder(h *weirv1.ResponseHeader, id fsm.ServerID) error {
 	return nil
 }
 
-// confirmState must succeed before a view leaves this server as a backup.
-func (s *Server) confirmState(ctx context.Context, view *fsm.View) error {
-	if checker, ok := s.replica.(StateChecker); ok {
-		return checker.ConfirmState(ctx, view.Meta().Index)
-	}
-	return nil
-}
-
 // checkState lists a concern if the state of a member differs from this server's, and reports whether it did.
 func (c *concernList) checkState(id fsm.ServerID) bool {
-	checker, ok := c.server.replica.(StateChecker)
-	if !ok {
-		return false
-	}
-	servers, disputed := checker.DifferingServers()
+	servers, disputed := c.server.replica.DifferingServers()
 	index, differs := servers[id]
 	if !differs {
 		return false

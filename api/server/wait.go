@@ -61,10 +61,7 @@ func (s *Server) awaitGroup(
 	ticker := s.config.Timers.NewTicker(contactPeriod)
 	defer ticker.Stop()
 	for first, _ := view.Group(req.GetGroup()); ; {
-		var changed <-chan struct{}
-		if s.log != nil {
-			changed = s.log.Changed() // before the view is taken, so that no entry is missed
-		}
+		changed := s.replica.Changed() // before the view is taken, so that no entry is missed
 		if view, header, err = s.refreshView(view, header); err != nil {
 			return nil, nil, group, err
 		}

@@ -22,7 +22,7 @@ import (
 
 // isWorker reports whether a session is that of a group's worker. Before a cluster used TLS, an agent could register under any name.
 func (s *Server) isWorker(hello *session.Hello) bool {
-	if view, ok := s.host.Applied(); ok {
+	if view, ok := s.host.AppliedView(); ok {
 		if node, known := view.NodeOf(hello.Incarnation); known {
 			return node.Group != ""
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/weir-project/weir/raftnode"
 )
 
-// MemberStates implements server.Membership.
+// MemberStates implements server.Backend.
 func (r *replica) MemberStates() []*weirv1.MemberState {
 	var members []*weirv1.MemberState
 	for _, s := range r.Membership() {
@@ -24,7 +24,7 @@ func (r *replica) MemberStates() []*weirv1.MemberState {
 	return members
 }
 
-// CheckRemoval implements server.Membership.
+// CheckRemoval implements server.Backend.
 func (r *replica) CheckRemoval(ctx context.Context, id fsm.ServerID) error {
 	err := r.Node.CheckRemoval(ctx, id)
 	if errors.Is(err, raftnode.ErrQuorumAtRisk) {
@@ -33,7 +33,7 @@ func (r *replica) CheckRemoval(ctx context.Context, id fsm.ServerID) error {
 	return err
 }
 
-// TransferLeadership implements server.Membership.
+// TransferLeadership implements server.Backend.
 func (r *replica) TransferLeadership(ctx context.Context, id fsm.ServerID) (fsm.ServerID, error) {
 	leader, err := r.Node.TransferLeadership(ctx, id)
 	if _, classified := errors.AsType[*raftnode.Error](err); err != nil && !classified {

@@ -110,10 +110,9 @@ func New(cfg Config) (*Plane, error) {
 	}
 	replica.Node = p.Node
 	p.API, err = server.New(server.Config{
-		ID: raft.ID, Listener: cfg.Listener, HTTP: cfg.HTTP, PeerDial: cfg.PeerDial, Backend: replica,
-		Sessions: leader, AcceptsSessions: leader.AcceptsSessions, Coordinator: coordinator.New,
-		Exits: leader, Soft: softState{leader}, Timers: cfg.Timers, HistoryDir: cfg.HistoryDir,
-		Logger: cfg.Logger.Named("api"), ChangeLogger: cmp.Or(cfg.ChangeLogger, cfg.Logger).Named("api"), Wall: cfg.Wall, TimeLeft: timeLeft(leader),
+		ID: raft.ID, Listener: cfg.Listener, HTTP: cfg.HTTP, PeerDial: cfg.PeerDial, Backend: replica, Leader: leader,
+		Coordinator: coordinator.New, Timers: cfg.Timers, HistoryDir: cfg.HistoryDir,
+		Logger: cfg.Logger.Named("api"), ChangeLogger: cmp.Or(cfg.ChangeLogger, cfg.Logger).Named("api"), Wall: cfg.Wall,
 		Tick: cfg.Timing.Tick, Heartbeat: cfg.Timing.Heartbeat, Version: version.String(),
 		Credentials: grpctls.New(cfg.TLS, cfg.Logger.Named("api")), PeerCredentials: grpctls.New(cfg.TLS, nil),
 	})
@@ -211,12 +210,4 @@ func (p *Plane) Run(ctx context.Context) error {
 		apiErr = <-apiDone
 	}
 	return errors.Join(nodeErr, apiErr)
-}
-
-// timeLeft returns a function that reports the time until this leader can expire an incarnation.
-func timeLeft(leader *leader.Leader) func(fsm.Incarnation) (time.Duration, bool) {
-	return func(inc fsm.Incarnation) (time.Duration, bool) {
-		l, ok := leader.Lease(inc)
-		return l.ExpiresIn, ok
-	}
 }

@@ -19,12 +19,6 @@ type replica struct {
 	admissions admissionLogger
 }
 
-var (
-	_ server.Watchdog   = (*replica)(nil)
-	_ server.Membership = (*replica)(nil)
-	_ server.Log        = (*replica)(nil)
-)
-
 // Propose logs the accepted commands. The API and the scheduler share it, so neither can bypass that log.
 func (r *replica) Propose(ctx context.Context, proposals ...fsm.Proposal) ([]fsm.Verdict, error) {
 	verdicts, err := r.Node.Propose(ctx, proposals...)
@@ -41,19 +35,13 @@ func (r *replica) View() *fsm.View {
 	return fsm.New().View()
 }
 
-// Leadership implements server.Backend.
-func (r *replica) Leadership() server.Leadership {
-	l := r.Node.Leadership()
-	return server.Leadership{Term: l.Term, Leading: l.Leading, Leader: l.LeaderID}
-}
-
 // StateAt implements server.Backend.
 func (r *replica) StateAt(ctx context.Context, index uint64) (*fsm.View, error) {
 	view, err := r.Node.StateAt(ctx, index)
 	return view, indexError(err)
 }
 
-// Entries implements server.Log.
+// Entries implements server.Backend.
 func (r *replica) Entries(ctx context.Context, after, through uint64) iter.Seq2[fsm.Entry, error] {
 	return func(yield func(fsm.Entry, error) bool) {
 		r.Node.Entries(ctx, after, through)(func(e fsm.Entry, err error) bool { return yield(e, indexError(err)) })
@@ -82,7 +70,7 @@ func (r *replica) Members() []server.RaftMember {
 	return members
 }
 
-// Disk implements server.Watchdog.
+// Disk implements server.Backend.
 func (r *replica) Disk() *weirv1.DiskStatus {
 	d := r.Node.Disk()
 	out := &weirv1.DiskStatus{State: weirv1.DiskState_DISK_STATE_OK, FreeBytes: d.FreeBytes, RequiredBytes: d.RequiredBytes, Repairs: d.Repairs}
@@ -97,7 +85,7 @@ func (r *replica) Disk() *weirv1.DiskStatus {
 	return out
 }
 
-// Lag implements server.Watchdog.
+// Lag implements server.Backend.
 func (r *replica) Lag(id fsm.ServerID) (entries uint64, lagging bool) {
 	for _, f := range r.FollowerLags() {
 		if f.ID == id {

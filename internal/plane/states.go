@@ -11,8 +11,6 @@ import (
 	"github.com/weir-project/weir/raftnode"
 )
 
-var _ server.StateChecker = (*replica)(nil)
-
 // apiProber queries the other servers through their API. Only a running replica probes, and by then the API server is set.
 type apiProber struct {
 	api *atomic.Pointer[server.Server]
@@ -33,13 +31,13 @@ func (p apiProber) HashAt(ctx context.Context, id fsm.ServerID, index uint64) (f
 	return p.api.Load().PeerHash(ctx, id, index)
 }
 
-// DifferingServers implements server.StateChecker.
+// DifferingServers implements server.Backend.
 func (r *replica) DifferingServers() (servers map[fsm.ServerID]uint64, disputed bool) {
 	result := r.StateComparison()
 	return result.Differing, result.Disputed
 }
 
-// ConfirmState implements server.StateChecker.
+// ConfirmState implements server.Backend.
 func (r *replica) ConfirmState(ctx context.Context, index uint64) error {
 	err := r.Node.ConfirmState(ctx, index)
 	if _, stopped := errors.AsType[*raftnode.FaultError](err); stopped {

@@ -34,16 +34,6 @@ func (c testClock) Now() clock.Reading { return clock.Reading{}.Add(clock.Wall()
 
 func wallMS() int64 { return clock.Wall().UnixMilli() }
 
-// softState passes the leader's unreplicated state to the API server.
-type softState struct{ *leader.Leader }
-
-func (s softState) Lease(inc fsm.Incarnation) (server.LeaseState, bool) {
-	l, ok := s.Leader.Lease(inc)
-	return server.LeaseState{
-		HeardAge: l.HeardAge, GateOpen: l.GateOpen, GateReason: l.GateReason, SetHashEqual: l.SetHashEqual, Silenced: l.Silenced,
-	}, ok && l.Heard
-}
-
 // serve bootstraps the cluster, and runs its server until the test ends.
 func (c *Cluster) serve() {
 	c.t.Helper()
@@ -67,7 +57,7 @@ func (c *Cluster) serve() {
 	c.log.SetPrefix(leader.PendingTicks)
 	replica := backend.Leader{Log: c.log, Self: server.RaftMember{ID: serverID, Address: serverAddress, Voter: true}}
 	api, err := server.New(server.Config{
-		ID: serverID, Listener: c.listener, Backend: replica, Sessions: leader, Exits: leader, Soft: softState{leader},
+		ID: serverID, Listener: c.listener, Backend: replica, Leader: leader,
 		Timers: clock.SystemTimers{}, Logger: hclog.NewNullLogger(), Wall: wallMS, PeerDial: c.dial, Coordinator: coordinator.New,
 		Tick: timing.Tick, Heartbeat: timing.Heartbeat,
 	})

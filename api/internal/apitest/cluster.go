@@ -85,7 +85,7 @@ func (c *Cluster) start(id fsm.ServerID, ids []fsm.ServerID, options []Option) {
 		Address: Address(id), listener: bufconn.Listen(1 << 16), done: make(chan error, 1),
 	}
 	config := server.Config{
-		ID: id, Listener: s.listener, Backend: s.Replica, Sessions: s.Replica, Soft: s.Replica, Timers: clock.SystemTimers{},
+		ID: id, Listener: s.listener, Backend: s.Replica, Leader: &idleLeader{replica: s.Replica}, Timers: clock.SystemTimers{},
 		Logger: hclog.NewNullLogger(), Wall: func() int64 { return 1 }, PeerDial: c.Dial, Coordinator: coordinator.New,
 		Tick: 100 * time.Millisecond, Heartbeat: 250 * time.Millisecond,
 	}

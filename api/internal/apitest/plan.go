@@ -14,14 +14,14 @@ func (r *Replica) schedulerInput() (scheduler.Input, bool) {
 }
 
 // ExplainPlacement runs the real scheduler.
-func (r *Replica) ExplainPlacement(id fsm.DispatcherID) (scheduler.Explanation, bool) {
-	in, leads := r.schedulerInput()
+func (l *idleLeader) ExplainPlacement(id fsm.DispatcherID) (scheduler.Explanation, bool) {
+	in, leads := l.replica.schedulerInput()
 	e, exists := scheduler.Explain(in, id)
 	return e, leads && exists
 }
 
 // DryRun runs the real scheduler.
-func (r *Replica) DryRun() (scheduler.Plan, bool) {
-	in, leads := r.schedulerInput()
+func (l *idleLeader) DryRun() (scheduler.Plan, bool) {
+	in, leads := l.replica.schedulerInput()
 	return scheduler.Make(in), leads
 }

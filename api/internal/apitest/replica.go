@@ -6,9 +6,12 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/api/server"
+	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/role"
 	"github.com/weir-project/weir/internal/testing/memlog/backend"
+	"github.com/weir-project/weir/leader"
 )
 
 // Hooks inject faults into a server. Nil hooks are skipped.
@@ -23,9 +26,9 @@ type Hooks struct {
 	Read func(ctx context.Context) error
 	// Serve handles sessions. The default discards messages until the stream ends.
 	Serve func(ctx context.Context, stream session.LeaderStream, hello session.Hello) error
-	// Progress and Lease implement server.SoftState.
+	// Progress and Lease implement server.Leader.
 	Progress func(fsm.DispatcherID) (session.Progress, bool)
-	Lease    func(fsm.Incarnation) (server.LeaseState, bool)
+	Lease    func(fsm.Incarnation) (leader.LeaseInfo, bool)
 }
 
 // Replica fakes the dependencies of one API server.
@@ -133,10 +136,16 @@ func (r *Replica) Local() (*fsm.View, time.Duration, bool) {
 	return r.Log.View(), 0, true
 }
 
+// AppliedView implements server.Backend.
+func (r *Replica) AppliedView() (*fsm.View, bool) {
+	view, _, ok := r.Local()
+	return view, ok
+}
+
 // Leadership implements server.Backend.
-func (r *Replica) Leadership() server.Leadership {
+func (r *Replica) Leadership() role.Leadership {
 	_, leader := r.hooksAndLeader()
-	return server.Leadership{Term: r.Log.Term(), Leading: leader == r.Self.ID, Leader: leader}
+	return role.Leadership{Term: r.Log.Term(), Leading: leader == r.Self.ID, Leader: leader}
 }
 
 // Contact implements server.Backend.
@@ -164,9 +173,27 @@ func (r *Replica) Members() []server.RaftMember {
 	return out
 }
 
-// Serve implements server.Sessions.
-func (r *Replica) Serve(ctx context.Context, stream session.LeaderStream, hello session.Hello) error {
-	if hooks, _ := r.hooksAndLeader(); hooks.Serve != nil {
+// MemberStates implements server.Backend.
+func (r *Replica) MemberStates() []*weirv1.MemberState { return backend.States(r.Members()) }
+
+// idleLeader is a leader whose loops never run, so it knows only what the hooks tell it.
+type idleLeader struct {
+	leader.Leader
+
+	replica *Replica
+}
+
+func (l *idleLeader) AcceptsSessions() bool {
+	inContact, _ := l.replica.Contact()
+	return inContact
+}
+
+func (*idleLeader) AwaitEffects(context.Context, fsm.Incarnation) (time.Duration, error) {
+	return 0, nil
+}
+
+func (l *idleLeader) Serve(ctx context.Context, stream session.LeaderStream, hello session.Hello) error {
+	if hooks, _ := l.replica.hooksAndLeader(); hooks.Serve != nil {
 		return hooks.Serve(ctx, stream, hello)
 	}
 	for {
@@ -176,18 +203,16 @@ func (r *Replica) Serve(ctx context.Context, stream session.LeaderStream, hello 
 	}
 }
 
-// Progress implements server.SoftState.
-func (r *Replica) Progress(id fsm.DispatcherID) (session.Progress, bool) {
-	if hooks, _ := r.hooksAndLeader(); hooks.Progress != nil {
+func (l *idleLeader) Progress(id fsm.DispatcherID) (session.Progress, bool) {
+	if hooks, _ := l.replica.hooksAndLeader(); hooks.Progress != nil {
 		return hooks.Progress(id)
 	}
 	return session.Progress{}, false
 }
 
-// Lease implements server.SoftState.
-func (r *Replica) Lease(inc fsm.Incarnation) (server.LeaseState, bool) {
-	if hooks, _ := r.hooksAndLeader(); hooks.Lease != nil {
+func (l *idleLeader) Lease(inc fsm.Incarnation) (leader.LeaseInfo, bool) {
+	if hooks, _ := l.replica.hooksAndLeader(); hooks.Lease != nil {
 		return hooks.Lease(inc)
 	}
-	return server.LeaseState{}, false
+	return leader.LeaseInfo{}, false
 }

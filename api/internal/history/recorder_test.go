@@ -15,6 +15,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/role"
 	"github.com/weir-project/weir/internal/rpc/host"
 )
 
@@ -31,11 +32,14 @@ type rig struct {
 	peers   map[fsm.ServerID]weirv1.HistoryClient
 }
 
+func (*rig) Leadership() role.Leadership { return role.Leadership{Term: 1, Leading: true} }
+
+func (r *rig) AppliedView() (*fsm.View, bool) { return r.state.View(), true }
+
 func newRig(t testing.TB) *rig {
 	r := &rig{t: t, state: fsm.New(), nowMS: epochMS}
 	r.Recorder = New(host.New(host.Config{
 		ID: "s1", Replica: r, Timers: clock.SystemTimers{}, Logger: hclog.NewNullLogger(), Wall: func() int64 { return r.nowMS },
-		Leadership: func() host.Leadership { return host.Leadership{Term: 1, Leading: true} },
 	}), r, t.TempDir())
 	close(r.loaded)
 	r.apply(&fsm.BeginTerm{Server: "s1"})

@@ -26,10 +26,14 @@ import (
 	"github.com/weir-project/weir/internal/rpc/host"
 )
 
-// Log reads the committed log. Its methods are documented at server.Log.
+// Log reads the committed log.
 type Log interface {
+	// Entries yields the entries that hold commands, from after+1 to through, which must be applied. It stops after yielding
+	// an error, which is IndexTooOld if an entry has been compacted.
 	Entries(ctx context.Context, after, through uint64) iter.Seq2[fsm.Entry, error]
+	// OldestIndex returns the lowest index whose state can be rebuilt.
 	OldestIndex() (uint64, error)
+	// Changed returns a channel that is closed when the next entry or snapshot is applied.
 	Changed() <-chan struct{}
 }
 

@@ -22,13 +22,6 @@ import (
 // inspectEvery is the pause between two inspections of one source database.
 const inspectEvery = 5 * time.Second
 
-// sourceObserver is an optional interface of host.Config.Soft. Without it no source is inspected.
-type sourceObserver interface {
-	Progress(dispatcher fsm.DispatcherID) (session.Progress, bool)
-	// ObserveSource records an attempt to inspect a changefeed's source, which produced a report or else a failure.
-	ObserveSource(feed fsm.Changefeed, report *inspection.Report, failure string)
-}
-
 // Inspector runs the inspections of one server.
 type Inspector struct {
 	host  *host.Host
@@ -50,7 +43,6 @@ func hasObjectsAtSource(feed fsm.Changefeed) bool {
 // database has its own watcher, so that one that hangs delays no other.
 type sourceWatcher struct {
 	inspector  *Inspector
-	observer   sourceObserver
 	connection string // see feeduri.ConnectionOf
 	previous   map[feedRun]inspected
 }
@@ -71,17 +63,13 @@ type inspected struct {
 
 // Sweep starts a watcher for each source database in the leader's view that has none.
 func (i *Inspector) Sweep(ctx context.Context, view *fsm.View) {
-	observer, ok := i.host.Soft.(sourceObserver)
-	if !ok {
-		return
-	}
 	for feed := range view.Changefeeds() {
 		if !hasObjectsAtSource(feed) {
 			continue
 		}
 		connection := feeduri.ConnectionOf(feed.Source)
 		if _, running := i.watched.LoadOrStore(connection, struct{}{}); !running {
-			w := &sourceWatcher{inspector: i, observer: observer, connection: connection}
+			w := &sourceWatcher{inspector: i, connection: connection}
 			i.host.Go(func() { w.run(ctx) })
 		}
 	}
@@ -123,7 +111,7 @@ func (w *sourceWatcher) inspect(ctx context.Context, view *fsm.View, feeds []fsm
 	result, err := w.inspector.tasks.RunIf(ctx, inspectTask(requests), unchanged(feeds))
 	if failure, failed := errors.AsType[*apierror.TaskError](err); failed {
 		for _, feed := range feeds {
-			w.observer.ObserveSource(feed, nil, failure.Error())
+			w.inspector.host.Leader.ObserveSource(feed, nil, failure.Error())
 		}
 	}
 	if err != nil || len(result.GetSources()) != len(feeds) {
@@ -132,7 +120,7 @@ func (w *sourceWatcher) inspect(ctx context.Context, view *fsm.View, feeds []fsm
 	next := make(map[feedRun]inspected, len(feeds))
 	for i, feed := range feeds {
 		report := decodeReport(result.GetSources()[i])
-		w.observer.ObserveSource(feed, &report, "")
+		w.inspector.host.Leader.ObserveSource(feed, &report, "")
 		seen := inspected{watermark: feed.Watermark}
 		if requests[i].KnownAnchor != 0 || report.Anchor <= feed.Watermark.TS {
 			seen.anchor = report.Anchor
@@ -178,7 +166,7 @@ func (w *sourceWatcher) request(view *fsm.View, feed fsm.Changefeed) inspection.
 
 func (w *sourceWatcher) hasStreamingSpan(view *fsm.View, table fsm.TableID) bool {
 	for row := range view.DispatchersOfTable(table) {
-		progress, reported := w.observer.Progress(row.ID)
+		progress, reported := w.inspector.host.Leader.Progress(row.ID)
 		if row.Phase == fsm.Running && reported && progress.Epoch == row.Epoch && isStreaming(&progress) {
 			return true
 		}

@@ -26,7 +26,6 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/coordinator/taskboard"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/base/concern"
 	"github.com/weir-project/weir/internal/rpc/apierror"
 	"github.com/weir-project/weir/internal/rpc/host"
 )
@@ -37,18 +36,11 @@ const (
 	shortestPause = time.Second
 )
 
-// observer is an optional interface of host.Config.Soft. Without it nothing is reconciled.
-type observer interface {
-	// ObserveTables replaces the findings of a changefeed's reconciliations.
-	ObserveTables(feed fsm.Changefeed, findings []concern.Concern)
-}
-
 // Reconciler runs the reconciliations of one server. Its methods are safe for concurrent use.
 type Reconciler struct {
-	host     *host.Host
-	tasks    *taskboard.Board
-	observer observer
-	verify   VerifyFunc
+	host   *host.Host
+	tasks  *taskboard.Board
+	verify VerifyFunc
 
 	mu    sync.Mutex // guards feeds, and their field watched
 	feeds map[fsm.ChangefeedID]*feedState
@@ -56,8 +48,7 @@ type Reconciler struct {
 
 // New returns a reconciler that does nothing until it is called.
 func New(h *host.Host, tasks *taskboard.Board, verify VerifyFunc) *Reconciler {
-	o, _ := h.Soft.(observer)
-	return &Reconciler{host: h, tasks: tasks, observer: o, verify: verify, feeds: map[fsm.ChangefeedID]*feedState{}}
+	return &Reconciler{host: h, tasks: tasks, verify: verify, feeds: map[fsm.ChangefeedID]*feedState{}}
 }
 
 // Outcome is what a round has left to do.
@@ -109,7 +100,7 @@ func (r *Reconciler) Sweep(ctx context.Context, view *fsm.View) {
 		}
 	}
 	for feed := range view.Changefeeds() {
-		if r.observer == nil || !fsm.HasSlot(feed.Source) || feed.Status != fsm.ChangefeedRunning {
+		if !fsm.HasSlot(feed.Source) || feed.Status != fsm.ChangefeedRunning {
 			continue
 		}
 		if state := r.stateOf(feed.ID); !state.watched {
@@ -169,7 +160,7 @@ func (r *Reconciler) pause(ctx context.Context, id fsm.ChangefeedID, worthwhile 
 // Round compares a changefeed's three lists now. If the changefeed is running, it also repairs the differences that have outlasted
 // the watermark. The outcome is empty if no agent can compare them.
 func (r *Reconciler) Round(ctx context.Context, id fsm.ChangefeedID) (Outcome, error) {
-	if r.observer == nil || !r.tasks.HasAgent() {
+	if !r.tasks.HasAgent() {
 		return Outcome{}, nil
 	}
 	r.mu.Lock()
@@ -196,7 +187,7 @@ func (r *Reconciler) Round(ctx context.Context, id fsm.ChangefeedID) (Outcome, e
 		nowMS := r.host.Wall()
 		state.noteResult(nowMS, err)
 		findings := state.findings(nowMS, &current.outcome)
-		r.observer.ObserveTables(feed, findings)
+		r.host.Leader.ObserveTables(feed, findings)
 		if len(findings) > 0 || state.refutesStored() {
 			err = cmp.Or(err, current.storeFindings(ctx, findings))
 		}

@@ -3,7 +3,6 @@ package host
 import (
 	"slices"
 
-	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/advice"
 	"github.com/weir-project/weir/internal/rpc/apierror"
@@ -12,26 +11,9 @@ import (
 // reasonNotEligible rejects an operator whose destination must not run the changefeed.
 const reasonNotEligible = "NODE_NOT_ELIGIBLE"
 
-// eligibilitySource is an optional interface of Config.Soft.
-type eligibilitySource interface {
-	// Ineligible says why a node may not run a changefeed; "" if it may.
-	Ineligible(view *fsm.View, inc fsm.Incarnation, feed fsm.Changefeed) string
-}
-
-// ineligible returns "" if the node may run the changefeed, as far as this server knows.
-func (h *Host) ineligible(view *fsm.View, n fsm.Node, feed fsm.Changefeed) string {
-	if source, ok := h.Soft.(eligibilitySource); ok {
-		return source.Ineligible(view, n.Incarnation, feed)
-	}
-	if !h.Schemes(n.Incarnation).Supports(feed.Source, feed.Sink) {
-		return "it does not support the source or the sink"
-	}
-	return ""
-}
-
 // MayRun reports whether a node may run a changefeed, as far as this server knows.
 func (h *Host) MayRun(view *fsm.View, n fsm.Node, feed fsm.Changefeed) bool {
-	return h.ineligible(view, n, feed) == ""
+	return h.Leader.Ineligible(view, n.Incarnation, feed) == ""
 }
 
 // checkDestinations rejects an operator whose destination would accept the work and then do harm. That applies to a worker
@@ -45,7 +27,7 @@ func (h *Host) checkDestinations(proposals []fsm.Proposal) error {
 			continue
 		}
 		if check == nil {
-			view, ok := h.Applied()
+			view, ok := h.AppliedView()
 			if !ok {
 				return nil // proposing fails too
 			}
@@ -112,10 +94,10 @@ func (c *destinationCheck) destination(d destination) error {
 	if feed.IsGroup() || n.Group != "" {
 		return nil // membership of a group is replicated, so Apply checks it
 	}
-	if n.Status != fsm.NodeStatusLive || n.Draining || !c.host.Schemes(n.Incarnation).Supports(feed.Source, feed.Sink) {
+	if n.Status != fsm.NodeStatusLive || n.Draining || !c.host.Leader.Schemes(n.Incarnation).Supports(feed.Source, feed.Sink) {
 		return nil
 	}
-	why := c.host.ineligible(c.view, n, feed)
+	why := c.host.Leader.Ineligible(c.view, n.Incarnation, feed)
 	if why == "" {
 		return nil
 	}
@@ -123,17 +105,4 @@ func (c *destinationCheck) destination(d destination) error {
 		advice.Sayf("node %s may not run changefeed %s", n.Name, feed.Name).Because("%s", why).Next("choose another node").Fit().String())
 	failure.Facts.Node = n.Name
 	return apierror.RejectedAt(failure.Reason, failure.Facts, c.view.Meta().Index)
-}
-
-// schemeSource is an optional interface of Config.Soft.
-type schemeSource interface {
-	Schemes(inc fsm.Incarnation) *session.Schemes
-}
-
-// Schemes returns the URI schemes that a node has declared, or nil if they are unknown.
-func (h *Host) Schemes(inc fsm.Incarnation) *session.Schemes {
-	if source, ok := h.Soft.(schemeSource); ok {
-		return source.Schemes(inc)
-	}
-	return nil
 }

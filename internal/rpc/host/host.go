@@ -10,9 +10,14 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/weir-project/weir/dispatcher/changefeed/inspection"
+	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/concern"
+	"github.com/weir-project/weir/internal/base/role"
 	"github.com/weir-project/weir/internal/rpc/apierror"
+	"github.com/weir-project/weir/leader"
 )
 
 const (
@@ -22,28 +27,46 @@ const (
 	SweepPeriod = 100 * time.Millisecond
 )
 
-// Replica is the part of server.Backend that a Host uses. The methods are documented there.
+// Replica is the part of server.Backend that a Host uses.
 type Replica interface {
+	// Propose stamps the term, appends the commands to the log and returns one verdict per proposal, in order.
 	Propose(ctx context.Context, proposals ...fsm.Proposal) ([]fsm.Verdict, error)
+	// Read performs a linearizable read. It succeeds only on the leader.
 	Read(ctx context.Context) (*fsm.View, error)
+	// Local returns this server's applied state and the time since it was last known to be current. ok is false until a
+	// state is available.
 	Local() (view *fsm.View, age time.Duration, ok bool)
-	StateAt(ctx context.Context, index uint64) (*fsm.View, error)
-	Contact() (ok bool, age time.Duration)
+	// AppliedView is Local without the age, which is too expensive to compute for every message.
+	AppliedView() (view *fsm.View, ok bool)
 	AppliedIndex() uint64
+	// StateAt returns the state right after the log entry at index. It fails with IndexTooOld, with the oldest retained index
+	// in Have, or with IndexNotYet, with the newest.
+	StateAt(ctx context.Context, index uint64) (*fsm.View, error)
+	// Contact reports whether the server hears from the leader, or is the leader and has a quorum. age is the time since the
+	// last contact. A server without contact serves only stale reads and its own status.
+	Contact() (ok bool, age time.Duration)
+	Leadership() role.Leadership
+}
+
+// Leader is the part of server.Leader that a Host and the coordinator use.
+type Leader interface {
+	Lease(inc fsm.Incarnation) (leader.LeaseInfo, bool)
+	Progress(id fsm.DispatcherID) (session.Progress, bool)
+	Schemes(inc fsm.Incarnation) *session.Schemes
+	Ineligible(view *fsm.View, inc fsm.Incarnation, feed fsm.Changefeed) string
+	ObserveSource(feed fsm.Changefeed, report *inspection.Report, failure string)
+	ObserveTables(feed fsm.Changefeed, findings []concern.Concern)
 }
 
 // Config describes a server. Its fields are those of server.Config.
 type Config struct {
-	ID         fsm.ServerID
-	Replica    Replica
-	Leadership func() Leadership
-	// Soft is the leader's unreplicated state, or nil. Each user asserts the optional interface that it needs.
-	Soft     any
-	Timers   clock.Timers
-	Logger   hclog.Logger
-	Wall     func() int64
-	Tick     time.Duration
-	TimeLeft func(fsm.Incarnation) (time.Duration, bool)
+	ID fsm.ServerID
+	Replica
+	Leader Leader
+	Timers clock.Timers
+	Logger hclog.Logger
+	Wall   func() int64
+	Tick   time.Duration
 	// Silent, if set, reports whether an incarnation may have died.
 	Silent func(fsm.Incarnation) bool
 }

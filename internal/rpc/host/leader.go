@@ -4,20 +4,14 @@ import (
 	"fmt"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/role"
 	"github.com/weir-project/weir/internal/rpc/apierror"
 )
-
-// Leadership has the fields of server.Leadership.
-type Leadership struct {
-	Term    uint64
-	Leading bool
-	Leader  fsm.ServerID
-}
 
 const termNotBegun = "this server has been elected but its term has not begun, which takes up to 60 s after a restore; retry"
 
 // NotLeader returns a NotLeader error with a leader hint, or NoLeader if no other server is known to be the leader.
-func (h *Host) NotLeader(lead Leadership) *apierror.Error {
+func (h *Host) NotLeader(lead role.Leadership) *apierror.Error {
 	if lead.Leader == h.ID && !lead.Leading {
 		return &apierror.Error{Kind: apierror.NoLeader, Text: termNotBegun}
 	}
@@ -33,7 +27,7 @@ func (h *Host) NotLeader(lead Leadership) *apierror.Error {
 }
 
 // OutOfContact is the error of a server that has no working leader.
-func (h *Host) OutOfContact(lead Leadership) *apierror.Error {
+func (h *Host) OutOfContact(lead role.Leadership) *apierror.Error {
 	if lead.Leader == h.ID && !lead.Leading {
 		return &apierror.Error{Kind: apierror.Fenced, Text: termNotBegun, Leader: lead.Leader}
 	}
@@ -42,7 +36,7 @@ func (h *Host) OutOfContact(lead Leadership) *apierror.Error {
 
 // AddressOf returns a server's announced API address, or "" if it has none.
 func (h *Host) AddressOf(id fsm.ServerID) string {
-	view, ok := h.Applied()
+	view, ok := h.AppliedView()
 	if !ok {
 		return ""
 	}

@@ -26,7 +26,7 @@ func (h *Host) Proposal(header *weirv1.RequestHeader, id string, command fsm.Com
 	if header.GetFingerprint() == "" {
 		return p
 	}
-	if view, ok := h.Applied(); ok {
+	if view, ok := h.AppliedView(); ok {
 		if digest, applies := commands.CallerFingerprint(view, header, id); applies {
 			p.Level, p.Fingerprint = fsm.MinLevel, digest
 		}
@@ -123,7 +123,7 @@ func (h *Host) encodeSeenIndexes(proposals []fsm.Proposal) error {
 
 // belowWindow reports whether the deduplication window has moved past a timestamp.
 func (h *Host) belowWindow(ms uint64) bool {
-	view, ok := h.Applied()
+	view, ok := h.AppliedView()
 	return ok && ms < view.Meta().RequestFloorMS
 }
 
@@ -132,7 +132,7 @@ func (h *Host) stamped(proposals []fsm.Proposal) []fsm.Proposal {
 	out := slices.Clone(proposals)
 	var nowMS uint64
 	if slices.ContainsFunc(out, func(p fsm.Proposal) bool { return p.RequestTimeMS == 0 }) {
-		if view, ok := h.Applied(); ok {
+		if view, ok := h.AppliedView(); ok {
 			nowMS = view.RequestTimeMS()
 		}
 	}
@@ -177,9 +177,9 @@ func (h *Host) Rejection(v fsm.Verdict) error {
 		waitedMS, requiredMS := v.Facts.ExitWaitMS()
 		e.TimeLeft = time.Duration(requiredMS-waitedMS) * time.Millisecond
 	}
-	if v.Reason == fsm.NodeLive && h.TimeLeft != nil {
-		if left, known := h.TimeLeft(v.Facts.Incarnation); known {
-			e.TimeLeft = left
+	if v.Reason == fsm.NodeLive {
+		if lease, known := h.Leader.Lease(v.Facts.Incarnation); known {
+			e.TimeLeft = lease.ExpiresIn
 		}
 	}
 	e.HolderSilent = v.Reason == fsm.NodeLive && h.Silent != nil && h.Silent(v.Facts.Incarnation)

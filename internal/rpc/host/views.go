@@ -9,18 +9,9 @@ import (
 	"github.com/weir-project/weir/internal/rpc/apierror"
 )
 
-// Applied is Replica.Local without the age, which is too expensive to compute for every message.
-func (h *Host) Applied() (view *fsm.View, ok bool) {
-	if r, direct := h.Replica.(interface{ AppliedView() (*fsm.View, bool) }); direct {
-		return r.AppliedView()
-	}
-	view, _, ok = h.Replica.Local()
-	return view, ok
-}
-
 // LocalView returns this server's applied state, which may be out of date.
 func (h *Host) LocalView() (*fsm.View, error) {
-	view, ok := h.Applied()
+	view, ok := h.AppliedView()
 	if !ok {
 		return nil, &apierror.Error{Kind: apierror.NotReady}
 	}

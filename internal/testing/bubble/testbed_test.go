@@ -137,7 +137,7 @@ func (c *testbed) attached() *cluster.Server {
 			return false
 		}
 		for _, h := range c.Servers {
-			if h.Node().Leadership().LeaderID != fsm.ServerID(leader.ID) {
+			if h.Node().Leadership().Leader != fsm.ServerID(leader.ID) {
 				return false
 			}
 		}

@@ -210,7 +210,7 @@ func (c *Cluster) String() string {
 			continue
 		}
 		l := s.Node().Leadership()
-		add("%s: term %d leading %t leader %s applied %d", s.ID, l.Term, l.Leading, l.LeaderID, s.Node().AppliedIndex())
+		add("%s: term %d leading %t leader %s applied %d", s.ID, l.Term, l.Leading, l.Leader, s.Node().AppliedIndex())
 	}
 	if leader := c.Leader(); leader != nil {
 		view := leader.View()

@@ -24,7 +24,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/cli/cluster"
 	"github.com/weir-project/weir/fsm"
-	requests "github.com/weir-project/weir/internal/rpc/commands"
+	"github.com/weir-project/weir/internal/rpc/unresolved"
 )
 
 // fakeServer serves preset rows to the real client, and records its requests.
@@ -144,7 +144,7 @@ func needsAgent(req proto.Message) bool {
 	case *weirv1.InstallEventTriggerRequest, *weirv1.UninstallEventTriggerRequest, *weirv1.DropSlotRequest, *weirv1.ListSlotsRequest, *weirv1.CleanSinkRequest:
 		return true
 	default:
-		return requests.Unresolved(req)
+		return unresolved.Is(req)
 	}
 }
 

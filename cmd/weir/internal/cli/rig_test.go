@@ -25,6 +25,7 @@ import (
 	"github.com/weir-project/weir/internal/testing/cluster"
 	"github.com/weir-project/weir/internal/testing/memlog"
 	"github.com/weir-project/weir/internal/testing/memlog/backend"
+	"github.com/weir-project/weir/leader"
 )
 
 // rig runs commands through the real client against a real API server. No agent runs: the test registers nodes and reports for
@@ -58,7 +59,6 @@ func newClusterRig(t *testing.T) *rig {
 // for a database.
 type scriptedLog struct {
 	backend.Leader
-	server.Sessions // no test opens one
 
 	// intercept, if set, runs before each command is applied, and can fail it.
 	intercept atomic.Pointer[func(fsm.Command) error]
@@ -86,7 +86,7 @@ func newScriptedRigAt(t *testing.T, level uint32) *rig {
 	r.apply(&fsm.SetFeatureLevel{Level: level})
 	r.apply(&fsm.Tick{ElapsedMS: 100}) // clients raise a request time of 0 to 1, which the next entry would have too
 	s, err := server.New(server.Config{
-		ID: "s1", Listener: listener, Backend: script, Sessions: script, Coordinator: coordinator.New,
+		ID: "s1", Listener: listener, Backend: script, Leader: &leader.Leader{}, Coordinator: coordinator.New,
 		Timers: clock.SystemTimers{}, Logger: hclog.NewNullLogger(), Wall: func() int64 { return 0 }, Tick: time.Second, Heartbeat: time.Second,
 	})
 	require.NoError(t, err)

@@ -262,7 +262,7 @@ func TestEachRestoreBeginsAGenerationAndRejectsOlderServers(t *testing.T) {
 		for _, old := range []*member{f.start(s[1].cfg), f.start(s[2].cfg)} {
 			f.exits(old, 75, "GENERATION_TOO_OLD")
 		}
-		require.Eventually(t, func() bool { return first.Node.Leadership().LeaderID == "s1" }, patience, 10*time.Millisecond)
+		require.Eventually(t, func() bool { return first.Node.Leadership().Leader == "s1" }, patience, 10*time.Millisecond)
 		require.Never(t, func() bool { return first.Node.Leadership().Leading }, time.Second, 10*time.Millisecond,
 			"the current minute may be the generation of an earlier restore")
 		f.minute.Store(generation)

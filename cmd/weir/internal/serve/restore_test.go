@@ -34,7 +34,7 @@ func TestRestoresRiseAboveAClockThatRanAhead(t *testing.T) {
 		m := f.start(ServerConfig{ID: "s1", DataDir: dir, Peers: self})
 		defer m.stop()
 		require.Eventually(t, func() bool {
-			if m.Node.Leadership().LeaderID != "" { // the server waits for the next minute
+			if m.Node.Leadership().Leader != "" { // the server waits for the next minute
 				f.minute.Add(1)
 			}
 			return m.Node.Leadership().Leading

@@ -8,13 +8,17 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/api/server"
+	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/role"
 	"github.com/weir-project/weir/internal/testing/memlog"
 )
 
-// Leader implements [server.Backend] and [server.Log] for a server that is the only voter. A test that needs a fault embeds it,
+// Leader implements [server.Backend] for a server that is the only voter. A test that needs a fault embeds it,
 // and overrides a method.
 type Leader struct {
+	withoutRaft
+
 	Log  *memlog.Log
 	Self server.RaftMember
 }
@@ -43,8 +47,8 @@ func (Leader) Contact() (bool, time.Duration) { return true, 0 }
 func (l Leader) Members() []server.RaftMember { return []server.RaftMember{l.Self} }
 
 // Leadership implements server.Backend.
-func (l Leader) Leadership() server.Leadership {
-	return server.Leadership{Term: l.Log.Term(), Leading: true, Leader: l.Self.ID}
+func (l Leader) Leadership() role.Leadership {
+	return role.Leadership{Term: l.Log.Term(), Leading: true, Leader: l.Self.ID}
 }
 
 // StateAt implements server.Backend.
@@ -58,7 +62,7 @@ func (l Leader) StateAt(_ context.Context, index uint64) (*fsm.View, error) {
 	return l.Log.StateAt(index), nil
 }
 
-// Entries implements server.Log.
+// Entries implements server.Backend.
 func (l Leader) Entries(_ context.Context, after, through uint64) iter.Seq2[fsm.Entry, error] {
 	return func(yield func(fsm.Entry, error) bool) {
 		if oldest := l.Log.Oldest(); after < oldest {
@@ -75,8 +79,43 @@ func (l Leader) Entries(_ context.Context, after, through uint64) iter.Seq2[fsm.
 	}
 }
 
-// OldestIndex implements server.Log.
+// OldestIndex implements server.Backend.
 func (l Leader) OldestIndex() (uint64, error) { return max(l.Log.Oldest(), 1), nil }
 
-// Changed implements server.Log.
+// Changed implements server.Backend.
 func (l Leader) Changed() <-chan struct{} { return l.Log.Changed() }
+
+// AppliedView implements server.Backend.
+func (l Leader) AppliedView() (*fsm.View, bool) { return l.Log.View(), true }
+
+// MemberStates implements server.Backend.
+func (l Leader) MemberStates() []*weirv1.MemberState { return States(l.Members()) }
+
+// States describes members of which nothing else is known.
+func States(members []server.RaftMember) (states []*weirv1.MemberState) {
+	for _, m := range members {
+		states = append(states, &weirv1.MemberState{Id: string(m.ID), RaftAddress: m.Address, Voter: m.Voter})
+	}
+	return states
+}
+
+// withoutRaft has the methods of server.Backend that only a disk or other servers would give a meaning.
+type withoutRaft struct{}
+
+func (withoutRaft) DifferingServers() (map[fsm.ServerID]uint64, bool) { return nil, false }
+func (withoutRaft) ConfirmState(context.Context, uint64) error        { return nil }
+func (withoutRaft) Restoring() bool                                   { return false }
+func (withoutRaft) Lineage() string                                   { return "" }
+func (withoutRaft) Disk() *weirv1.DiskStatus                          { return nil }
+func (withoutRaft) Lag(fsm.ServerID) (uint64, bool)                   { return 0, false }
+func (withoutRaft) DirectoryConflict(fsm.ServerID) (_, _ string)      { return "", "" }
+func (withoutRaft) SetNote(uint64, []byte)                            {}
+func (withoutRaft) NoteOf(fsm.ServerID) []byte                        { return nil }
+
+func (withoutRaft) CheckRemoval(context.Context, fsm.ServerID) error {
+	return &server.Error{Kind: server.BadRequest, Text: "this server's membership is fixed"}
+}
+
+func (w withoutRaft) TransferLeadership(ctx context.Context, id fsm.ServerID) (fsm.ServerID, error) {
+	return "", w.CheckRemoval(ctx, id)
+}
