@@ -168,6 +168,7 @@ func (s *State) trimRecords(feed ChangefeedID) {
 		}
 		ended = append(ended, b)
 	}
+	slices.SortStableFunc(ended, func(a, b Barrier) int { return cmp.Compare(a.EndedAt, b.EndedAt) })
 	var requested, periodic struct{ records, reports uint32 }
 	for _, b := range slices.Backward(ended) {
 		sum := &requested

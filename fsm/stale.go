@@ -5,7 +5,7 @@ package fsm
 // one is in subjectOf, which finds the last change to the command's object.
 //
 // Only the changes that a person would want to know of count: another request about the object, its creation, and a change of its status
-// or its owner. Progress does not, or a busy object could never be acted on.
+// or its owner. Progress does not, nor does a group's next barrier, or a busy object could never be acted on.
 
 // subject is the object of a command, and the log index of its last change.
 type subject struct {
@@ -35,7 +35,7 @@ func (d *data) CheckUnchanged(c Command, seenIndex uint64) Verdict {
 	switch {
 	case !known:
 		return malformed("this kind of request cannot name a seen_index; leave it out")
-	case max(about.changedAt, d.meta.GenerationAt) > seenIndex:
+	case max(about.changedAt, d.meta.GenerationAt) > seenIndex, seenIndex > d.meta.Index: // the latter is from before a restore
 		return rejected(StateChanged, about.Facts)
 	default:
 		return accepted(Facts{})
@@ -67,11 +67,11 @@ func (d *data) subjectOf(command Command) (about subject, known bool) {
 	case *DropTables:
 		return d.tablesSubject(c.Changefeed, c.Tables), true
 	case *PauseGroup:
-		return d.withOpenBarrier(d.feedSubject(c.Name)), true
+		return d.feedSubject(c.Name), true
 	case *ResumeGroup:
 		return d.resumedSubject(c), true
 	case *ChangeShards:
-		return d.withOpenBarrier(d.tablesSubject(c.Group, shardRefs(c.Park, c.Remove))), true
+		return d.tablesSubject(c.Group, shardRefs(c.Park, c.Remove)), true
 	case *CancelBarrier:
 		return d.barrierSubject(c), true
 	case *CreateChangefeed, *CancelOperator, *DecideBarrier, *RecordVerdict:
@@ -173,14 +173,6 @@ func (d *data) resumedSubject(c *ResumeGroup) subject {
 	return about
 }
 
-// withOpenBarrier counts a barrier that the command would cancel as a change. Nobody waits for one of the interval's checkpoints.
-func (d *data) withOpenBarrier(group subject) subject {
-	if b, open := d.OpenGroupBarrier(group.ChangefeedID); open && !b.Begun() && !b.OfInterval() {
-		group.changedAt = max(group.changedAt, b.OpenedAt)
-	}
-	return group
-}
-
 // barrierSubject covers a name that was requested again, and an action that has begun.
 func (d *data) barrierSubject(c *CancelBarrier) subject {
 	group, _ := d.Group(c.Group)
@@ -189,7 +181,7 @@ func (d *data) barrierSubject(c *CancelBarrier) subject {
 }
 
 func stateChanged(f Facts) explanation {
-	const rest = " has changed since the state on which the request was based; nothing was done"
+	const rest = " has changed since the request was prepared; nothing was done"
 	var what explanation
 	switch {
 	case f.Node != "":
@@ -199,7 +191,7 @@ func stateChanged(f Facts) explanation {
 	case f.BarrierName() != "":
 		what = says("barrier %s of group %s"+rest, f.BarrierName(), f.Changefeed)
 	case f.Changefeed != "":
-		what = says("%s"+rest, f.Changefeed)
+		what = says("the state of %s"+rest, f.Changefeed)
 	default:
 		what = says("the cluster" + rest)
 	}

@@ -47,6 +47,26 @@ func (d *data) WallMS(timeMS uint64, nowMS int64) int64 {
 	return r.at(timeMS)
 }
 
+// ElapsedMS returns the wall-clock time between two state-machine times, which includes the outages between them.
+func (d *data) ElapsedMS(fromMS, toMS uint64) uint64 {
+	return uint64(max(d.WallMS(toMS, 0)-d.WallMS(fromMS, 0), 0))
+}
+
+// LedMS returns for how long the cluster has had a leader between a date and the present. A problem that would end by itself cannot
+// do so during an outage, so only this time shows that it needs action.
+func (d *data) LedMS(sinceMS, nowMS int64) int64 {
+	ledMS := nowMS - sinceMS
+	_, r, found := tree.Floor(&d.clockReadings.tree, d.meta.TimeMS)
+	for found && r.WallMS > sinceMS && r.TimeMS > 0 {
+		var previous clockReading
+		if _, previous, found = tree.Floor(&d.clockReadings.tree, r.TimeMS-1); found {
+			ledMS -= max(r.WallMS-max(previous.at(r.TimeMS), sinceMS), 0)
+		}
+		r = previous
+	}
+	return ledMS
+}
+
 func (d *data) hasDrifted(wallMS int64) bool {
 	driftMS := d.WallMS(d.meta.TimeMS, 0) - wallMS
 	return d.recordsWallClock() && wallMS != 0 && max(driftMS, -driftMS) > maxClockDriftMS

@@ -100,3 +100,18 @@ func TestLevel8CountsBackFromThePresent(t *testing.T) {
 	require.EqualValues(t, 100, l.Meta().TimeMS)
 	require.Equal(t, l.wallMS-100, l.WallMS(0, l.wallMS))
 }
+
+func TestAnOutageCountsAsElapsedButNotAsLed(t *testing.T) {
+	l := newClockedLog(fsm.Level9)
+	beganMS, date := l.Meta().TimeMS, l.wallMS
+	for range 2 {
+		l.pass(1000)
+		l.wallMS += 90_000
+		l.elect()
+	}
+	l.pass(500)
+	require.EqualValues(t, 182_500, l.ElapsedMS(beganMS, l.Meta().TimeMS))
+	require.InDelta(t, 2500, l.LedMS(date, l.wallMS), 2)
+	require.EqualValues(t, 500, l.LedMS(l.wallMS-30_000, l.wallMS), "a problem that began during the outage")
+	require.EqualValues(t, 200, l.LedMS(l.wallMS-200, l.wallMS))
+}

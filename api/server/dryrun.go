@@ -45,9 +45,6 @@ func (s *Server) verdictFor(ctx context.Context, view *fsm.View, req mutation, r
 		}
 	}
 	if commands.NeedsAgent(view, req) {
-		if v := commands.CheckUnchanged(view, req); !v.OK() {
-			return v, nil
-		}
 		return s.coordinator.Jobs().DryRun(ctx, view, req)
 	}
 	command, err := commands.Of(view, req)

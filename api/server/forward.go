@@ -19,6 +19,7 @@ import (
 	"github.com/weir-project/weir/api/internal/reach"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/identity"
 	"github.com/weir-project/weir/internal/base/shardkey"
 	"github.com/weir-project/weir/internal/rpc/apierror"
@@ -40,6 +41,9 @@ func (e *relayedError) GRPCStatus() *status.Status { return e.status }
 
 // forward passes a call on to the leader, with its deadline and request id, and returns the leader's response.
 func (s *Server) forward(ctx context.Context, req any, method string, route leaderRoute) (any, error) {
+	if err := s.requireCheckOfStaleness(req, route.leader); err != nil {
+		return nil, err
+	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	cc, out, err := s.dialLeader(ctx, method, route)
@@ -61,6 +65,22 @@ func (s *Server) forward(ctx context.Context, req any, method string, route lead
 	default:
 		return nil, s.forwardingError(err, req, route)
 	}
+}
+
+// requireCheckOfStaleness rejects a request that names a state, if the leader runs a release that would ignore that.
+func (s *Server) requireCheckOfStaleness(req any, leader fsm.ServerID) error {
+	m, mutates := req.(mutation)
+	view, ready := s.host.AppliedView()
+	if !mutates || !ready || m.GetHeader().GetSeenIndex() == 0 {
+		return nil
+	}
+	if announced, found := view.Server(leader); found && announced.HighestLevel < fsm.Level9 {
+		return &apierror.Error{
+			Kind: apierror.BadRequest, Text: fmt.Sprintf("the leader %s runs an older release, which cannot reject a stale request", leader),
+			NextStep: "upgrade it, or use the command line",
+		}
+	}
+	return nil
 }
 
 // cancelOnNewRoute ends a forwarded read once this server forwards along another route. A client waits for a read while its probes

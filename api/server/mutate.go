@@ -25,9 +25,6 @@ func (s *Server) mutate(ctx context.Context, req mutation) (fsm.Verdict, error) 
 
 func (s *Server) mutateAt(ctx context.Context, view *fsm.View, req mutation) (fsm.Verdict, error) {
 	if commands.NeedsAgent(view, req) {
-		if v := commands.CheckUnchanged(view, req); !v.OK() {
-			return v, s.host.Rejection(v)
-		}
 		return s.coordinator.Jobs().Decide(ctx, req)
 	}
 	if first, retry := commands.CachedVerdict(view, req); retry {

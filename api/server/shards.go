@@ -52,6 +52,9 @@ func (s *Server) ListShards(ctx context.Context, req *weirv1.ListShardsRequest) 
 		shard := render.Shard(view, t, d)
 		s.addProgress(shard, d)
 		shard.Working, shard.SinceUnixMs = working, max(view.WallMS(d.PhaseMS, nowMS), 0)
+		for ended := range view.History(d.ID) { // its date is more exact, and two owners must not seem to overlap
+			shard.SinceUnixMs = max(shard.GetSinceUnixMs(), ended.WallMS)
+		}
 		if d.Phase == fsm.Absent && d.Failures > 0 && attempts()[d.ID] != 0 {
 			shard.NextAttemptUnixMs = view.WallMS(attempts()[d.ID], nowMS)
 		}

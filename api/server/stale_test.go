@@ -1,13 +1,16 @@
 package server_test
 
 import (
+	"context"
 	"crypto/rand"
 	"fmt"
 	"os"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/encoding/protojson"
@@ -18,6 +21,7 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/internal/apitest"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 )
 
@@ -94,16 +98,16 @@ func (d *dialogs) do(requests ...string) {
 }
 
 const (
-	startDrain, clearDrain     = `startDrain "name": "n2"`, `clearDrain "name": "n2"`
-	pauseFeed, resumeFeed      = `pauseChangefeed "name": "feed"`, `resumeChangefeed "name": "feed"`
-	pauseGroup, endPause       = `pauseGroup "name": "g"`, `resumeGroup "name": "g"`
-	park, unpark               = `changeShards "group": "g", "park": ["0"]`, `resumeGroup "name": "g", "shards": ["0"]`
+	startDrain, clearDrain        = `startDrain "name": "n2"`, `clearDrain "name": "n2"`
+	pauseFeed, resumeFeed         = `pauseChangefeed "name": "feed"`, `resumeChangefeed "name": "feed"`
+	pauseGroup, endPause          = `pauseGroup "name": "g"`, `resumeGroup "name": "g"`
+	park, unpark                  = `changeShards "group": "g", "park": ["0"]`, `resumeGroup "name": "g", "shards": ["0"]`
 	requestBarrier, cancelBarrier = `requestBarrier "group": "g", "name": "b"`, `cancelBarrier "group": "g", "name": "b"`
-	setThreshold               = `setLagThreshold "name": "feed", "lag_threshold_ms": 5000`
-	scheduleChecks             = `scheduleVerification "name": "pg", "every_ms": 3600000`
-	addTable, dropTable        = `addTables "changefeed": "feed", "tables": [{"name": "x"}]`, `dropTables "changefeed": "feed", "tables": [{"name": "x"}]`
-	moveAway                   = `admitOperator "operator": {"kind": "OPERATOR_KIND_MOVE", "dispatcher": 1, "from": "n1", "to": "n2"}`
-	moveBack                   = `admitOperator "operator": {"kind": "OPERATOR_KIND_MOVE", "dispatcher": 1, "from": "n2", "to": "n1"}`
+	setThreshold                  = `setLagThreshold "name": "feed", "lag_threshold_ms": 5000`
+	scheduleChecks                = `scheduleVerification "name": "pg", "every_ms": 3600000`
+	addTable, dropTable           = `addTables "changefeed": "feed", "tables": [{"name": "x"}]`, `dropTables "changefeed": "feed", "tables": [{"name": "x"}]`
+	moveAway                      = `admitOperator "operator": {"kind": "OPERATOR_KIND_MOVE", "dispatcher": 1, "from": "n1", "to": "n2"}`
+	moveBack                      = `admitOperator "operator": {"kind": "OPERATOR_KIND_MOVE", "dispatcher": 1, "from": "n2", "to": "n1"}`
 )
 
 // staleDialog is a request that would still be accepted after what has happened meanwhile, if it named no state.
@@ -122,10 +126,9 @@ func staleAtLevel8() []staleDialog {
 		{[]string{pauseFeed}, resumeFeed, []string{resumeFeed, pauseFeed}},
 		{nil, `removeChangefeed "name": "feed"`, []string{pauseFeed}},
 		{nil, moveAway, []string{moveAway, moveBack}},
-		{nil, pauseGroup, []string{requestBarrier}},
+		{nil, pauseGroup, []string{pauseGroup, endPause}},
 		{[]string{pauseGroup}, endPause, []string{endPause, pauseGroup}},
 		{[]string{park}, unpark, []string{unpark, park}},
-		{nil, park, []string{requestBarrier}},
 		{[]string{requestBarrier}, cancelBarrier, []string{cancelBarrier, requestBarrier}},
 	}
 }
@@ -210,4 +213,70 @@ func TestADryRunNamesWhatElseWouldEnd(t *testing.T) {
 		require.NoError(t, d.send(moveAway, "move", 0))
 		require.Regexp(t, `^\[the running move operator [\d.]+\]$`, fmt.Sprint(d.dryRun(pauseFeed, 0).GetAlsoEnds()))
 	})
+}
+
+func TestABusyGroupCanBePaused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newDialogs(t, fsm.Level9)
+		seen := newest(d.Cluster)
+		d.do(requestBarrier)
+		require.NoError(t, d.send(pauseGroup, "pause", seen))
+	})
+}
+
+func TestAnIndexFromBeforeARestoreIsStale(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newDialogs(t, fsm.Level9)
+		require.Equal(t, "STATE_CHANGED", client.Reason(d.send(pauseFeed, "pause", newest(d.Cluster)+100)))
+	})
+}
+
+func TestALeaderThatWouldIgnoreTheSeenIndexDoesNotGetTheRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := apitest.NewAt(t, fsm.Level8, 2)
+		c.Log.Seed(t)
+		pause := func(id string, leadersLevel uint32) error {
+			c.Log.MustApply(t, &fsm.AnnounceServer{Server: "s1", Address: apitest.Address("s1"), HighestLevel: leadersLevel})
+			req := &weirv1.PauseChangefeedRequest{Header: &weirv1.RequestHeader{RequestId: id, SeenIndex: newest(c)}, Name: "feed"}
+			_, err := weirv1.NewChangefeedsClient(c.Conn("s2")).PauseChangefeed(within(t, soonEnough), req)
+			return err
+		}
+		require.ErrorContains(t, pause("old", fsm.Level8), "older release")
+		require.NoError(t, pause("new", fsm.Level9))
+	})
+}
+
+// Once an agent has replaced a slot or a table's rows, neither the request nor its retry may hear that nothing was done.
+func TestARequestCannotBecomeStaleWhileAnAgentChangesADatabase(t *testing.T) {
+	for _, s := range []staleDialog{
+		{before: []string{`pauseChangefeed "name": "pg"`}, request: `resumeChangefeed "name": "pg", "recopy": true`},
+		{request: `copyTables "changefeed": "pg", "tables": [{"name": "p"}]`},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			d := newDialogs(t, fsm.Level9)
+			d.do(s.before...)
+			agent := &apitest.Agent{
+				Node:   d.Log.MustApply(t, &fsm.RegisterNode{Node: "agent", LeaseMS: 2000, ClockClass: 1, Protocol: 1}).Facts,
+				Leader: weirv1.NewNodeTasksClient(d.Client()),
+				Run: func(ctx context.Context, _ *weirv1.Task, _ func(context.Context) error) (*weirv1.TaskResult, error) {
+					err := clock.Sleep(ctx, clock.SystemTimers{}, time.Second)
+					return &weirv1.TaskResult{Start: &weirv1.Position{Ts: 500, Stage: weirv1.Stage_STAGE_NONE}}, err
+				},
+			}
+			ctx, cancel := context.WithCancel(t.Context())
+			var running sync.WaitGroup
+			defer running.Wait()
+			defer cancel()
+			running.Go(func() { agent.Serve(ctx) })
+			synctest.Wait()
+
+			method, _, body := d.parse(s.request, &weirv1.RequestHeader{RequestId: "once", SeenIndex: newest(d.Cluster)})
+			first := make(chan error, 1)
+			go func() { first <- d.api.Invoke(ctx, method, proto.Clone(body), &emptypb.Empty{}) }()
+			time.Sleep(500 * time.Millisecond)
+			d.do(scheduleChecks)
+			require.NoError(t, d.api.Invoke(ctx, method, proto.Clone(body), &emptypb.Empty{}), s.request)
+			require.NoError(t, <-first, s.request)
+		})
+	}
 }

@@ -150,7 +150,7 @@ func (e *Evaluator) escalate(f concern.Concern, afterMS uint64) concern.Concern 
 	if recordedMS, open := e.Recorded(f.Reason); open {
 		beganMS = min(beganMS, recordedMS)
 	}
-	isOverdue := afterMS != neverByAge && e.WallMS-beganMS >= int64(afterMS)
+	isOverdue := afterMS != neverByAge && e.View.LedMS(beganMS, e.WallMS) >= int64(afterMS)
 	f.NeedsAction = f.NeedsAction || isOverdue
 	return f
 }

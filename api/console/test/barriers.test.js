@@ -165,7 +165,7 @@ describe("barriers, stale dialogs and dates in the console", { skip }, () => {
 
   it("leads to a past barrier from the events and the search", async () => {
     await visit("events?kind=barrier");
-    const event = region("Timeline").getByRole("listitem").filter({ hasText: "Barrier stuck of group ledger was canceled" });
+    const event = region("Timeline").getByRole("listitem").filter({ hasText: "Barrier stuck of group ledger did not complete" });
     await event.getByRole("link", { name: "Reports and outcome" }).click();
     await page.getByRole("heading", { name: "Barrier stuck" }).waitFor();
     await visit("search?q=MONTH");

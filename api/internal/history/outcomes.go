@@ -262,7 +262,10 @@ func describeGroupBarrier(group string, b *fsm.Barrier, unixMS int64) *event {
 	e := &event{UnixMs: unixMS, Index: b.EndedAt, Kind: kindBarrier, Group: group, Barrier: b.Name, BarrierNumber: b.Key.At.TS}
 	e.Summary = fmt.Sprintf("Barrier %s of group %s completed.", b.Name, group)
 	if b.Result != fsm.BarrierWritten {
-		e.Severity, e.Summary = warning, fmt.Sprintf("Barrier %s of group %s was canceled: %s.", b.Name, group, b.CancelCause())
+		e.Severity, e.Summary = warning, fmt.Sprintf("Barrier %s of group %s did not complete: %s.", b.Name, group, b.CancelCause())
+		if b.Begun() {
+			e.Summary += " Its action had begun, and may have committed."
+		}
 	}
 	return e
 }

@@ -24,6 +24,8 @@ func BarrierRecord(view *fsm.View, b fsm.Barrier) *weirv1.BarrierRecord {
 	case len(out.GetReports()) < int(b.Record.Size):
 		out.Incomplete = fmt.Sprintf("Its reports are no longer kept. Only the last %d barriers keep theirs, or fewer if those have thousands.",
 			fsm.KeptReportRecords)
+	case b.Round.First != 0 && b.Round.First != b.Key.At.TS:
+		out.Incomplete = "The record has only the latest round. Shards that had arrived continued while others were late, and must arrive again."
 	case b.Record.Truncated:
 		out.Incomplete = fmt.Sprintf("The record ends after the first %d participants.", fsm.MaxCountedReports)
 	case isCrowded:

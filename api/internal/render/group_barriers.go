@@ -8,11 +8,14 @@ import (
 
 // GroupBarrier renders a group's barrier without its arrivals, and without what it waits for.
 func GroupBarrier(view *fsm.View, group string, b fsm.Barrier, wallMS int64) *weirv1.GroupBarrier {
-	nowMS := view.Meta().TimeMS
+	endMS := view.Meta().TimeMS
+	if b.Status == fsm.BarrierEnded {
+		endMS = b.EndedMS
+	}
 	out := &weirv1.GroupBarrier{
 		Group: group, Name: b.Name, Number: b.Key.At.TS, Shards: b.Arrived, Arrived: b.Arrived, Begun: b.Begun(), Canceling: b.Canceling,
 		FoundInStream: !b.Requested(), OpenedAt: b.OpenedAt, EndedAt: b.EndedAt, OpenedUnixMs: view.WallMS(b.OpenedMS, wallMS),
-		OpenMs: nowMS - b.OpenedMS, TimeoutMs: b.DeadlineMS - b.OpenedMS, EndedBeforeRequest: b.Repeated, Checkpoint: b.Checkpoint,
+		OpenMs: view.ElapsedMS(b.OpenedMS, endMS), TimeoutMs: b.DeadlineMS - b.OpenedMS, EndedBeforeRequest: b.Repeated, Checkpoint: b.Checkpoint,
 	}
 	if b.Begun() {
 		out.LastActor, out.Attempts = lastActor(view, &b), b.Permission
@@ -22,9 +25,9 @@ func GroupBarrier(view *fsm.View, group string, b fsm.Barrier, wallMS int64) *we
 	}
 	switch {
 	case b.Result == fsm.BarrierWritten:
-		out.State, out.OpenMs = weirv1.GroupBarrierState_GROUP_BARRIER_STATE_COMPLETED, b.EndedMS-b.OpenedMS
+		out.State = weirv1.GroupBarrierState_GROUP_BARRIER_STATE_COMPLETED
 	case b.Status == fsm.BarrierEnded:
-		out.State, out.OpenMs, out.CancelCause = weirv1.GroupBarrierState_GROUP_BARRIER_STATE_CANCELED, b.EndedMS-b.OpenedMS, ValidText(b.CancelCause())
+		out.State, out.CancelCause = weirv1.GroupBarrierState_GROUP_BARRIER_STATE_CANCELED, ValidText(b.CancelCause())
 		out.CancelCode = b.Cancellation.Code.String()
 	case b.Begun():
 		out.State = weirv1.GroupBarrierState_GROUP_BARRIER_STATE_ACTING

@@ -24,13 +24,13 @@ func History(view *fsm.View, id fsm.DispatcherID) (records []*weirv1.PlacementRe
 		switch {
 		case r.Group == 0: // only the records of shards have a duration
 		case r.RanMS > 0 || !r.HasRun:
-			out.RanMs = max(r.RanMS, 1)
+			out.RanMs = max(view.ElapsedMS(r.EndedMS-min(r.RanMS, r.EndedMS), r.EndedMS), 1)
 		default: // an ordered stop does not keep it
 			if starts == nil {
 				starts = startTimes(view, id, r.PlacedAt)
 			}
 			if startMS, ok := starts[r.Epoch]; ok {
-				out.RanMs = max(r.EndedMS-startMS, 1)
+				out.RanMs = max(view.ElapsedMS(startMS, r.EndedMS), 1)
 			}
 		}
 		records = append(records, out)

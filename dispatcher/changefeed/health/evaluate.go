@@ -143,6 +143,9 @@ func (e *evaluation) add(f finding) { e.worst.keepWorst(f) }
 // wall converts log time to Unix milliseconds.
 func (e *evaluation) wall(logMS uint64) int64 { return e.View.WallMS(logMS, e.NowMS) }
 
+// lastedMS returns the age of a problem, without the time in which the cluster had no leader.
+func (e *evaluation) lastedMS(sinceMS int64) int64 { return e.View.LedMS(sinceMS, e.NowMS) }
+
 func (e *evaluation) result() Health {
 	episode := e.followLag()
 	f, previous := e.worst, e.Previous

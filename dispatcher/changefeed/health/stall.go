@@ -68,7 +68,7 @@ func (e *evaluation) listStall(sinceMS int64) bool {
 		return false
 	}
 	// Every new table and every failover leaves a dispatcher unplaced for a moment.
-	if f.reason == ReasonNotRunning && e.NowMS-f.sinceMS < handoverMS {
+	if f.reason == ReasonNotRunning && e.lastedMS(f.sinceMS) < handoverMS {
 		return false
 	}
 	kind := stallKindOf(f.reason)
@@ -80,7 +80,7 @@ func (e *evaluation) listStall(sinceMS int64) bool {
 		Summary: e.summary(kind.predicate + e.stalledTablesText()),
 	}
 	c.Explain(f.message(), "Read the log of the agent that the command below names. The changefeed retries meanwhile.")
-	c.NeedsAction = kind.permanent || e.NowMS-sinceMS >= patienceMS || f.barrier.StuckAt != 0
+	c.NeedsAction = kind.permanent || e.lastedMS(sinceMS) >= patienceMS || f.barrier.StuckAt != 0
 	e.adviseOnStall(&c, f)
 	e.list(c)
 	return true

@@ -96,12 +96,12 @@ func (e *evaluation) checkCreating(f finding) {
 	if e.Previous.Reason == ReasonCreating {
 		f.sinceMS = e.Previous.SinceMS
 	}
-	if e.NowMS-f.sinceMS < handoverMS { // every creation takes a moment
+	if e.lastedMS(f.sinceMS) < handoverMS { // every creation takes a moment
 		e.add(f)
 		return
 	}
 	c := concern.Concern{
-		NeedsAction: e.NowMS-f.sinceMS >= patienceMS,
+		NeedsAction: e.lastedMS(f.sinceMS) >= patienceMS,
 		Summary:     e.summary("is still being created"),
 	}
 	c.Explain(f.message(), "End the long transactions at the source, or remove the changefeed.")

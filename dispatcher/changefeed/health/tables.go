@@ -63,7 +63,7 @@ func (e *evaluation) checkTable(table fsm.Table) {
 	}
 	if worst.severity == missing {
 		c := e.tableConcern(table, "does not exist at the source", "table drop")
-		c.NeedsAction = e.NowMS-worst.sinceMS >= patienceMS
+		c.NeedsAction = e.lastedMS(worst.sinceMS) >= patienceMS
 		c.NextStep = "Create the table. If its name is misspelled, drop it with the command below, and add the right one."
 		e.report(worst, c)
 	}
@@ -75,10 +75,10 @@ func (e *evaluation) listSkipped(table fsm.Table, skip SkippedTable, sinceMS int
 	c.Explain(advice.Parse(skip.Detail), "Correct that.")
 	automatic := skip.Reason == "COPY_NEEDED" || skip.Reason == "COPY_DEFERRED"
 	switch {
-	case (automatic || skip.Reason == "SINK_HAS_ROWS") && e.NowMS-sinceMS < handoverMS:
+	case (automatic || skip.Reason == "SINK_HAS_ROWS") && e.lastedMS(sinceMS) < handoverMS:
 		return // a normal step of some schema changes, and of a copy that replaces existing rows
 	case automatic:
-		c.NeedsAction, c.Command = e.NowMS-sinceMS >= patienceMS, ""
+		c.NeedsAction, c.Command = e.lastedMS(sinceMS) >= patienceMS, ""
 		c.NextStep = "Wait: Weir copies the table again by itself. A long transaction at the source can delay that."
 	case skip.Reason == inspection.ReasonUnknownTable:
 		isOfTable := func(f concern.Concern) bool { return f.Reason == skip.Reason && f.Table == refOf(table) }

@@ -54,7 +54,7 @@ func (s *Spans) add(id fsm.DispatcherID, state string) {
 
 // stateOf returns the state of a span or table whose most severe finding is f.
 func (e *evaluation) stateOf(f *finding) string {
-	if f.reason == ReasonNotRunning && e.NowMS-f.sinceMS < handoverMS {
+	if f.reason == ReasonNotRunning && e.lastedMS(f.sinceMS) < handoverMS {
 		return tableStarting
 	}
 	states := [stopped + 1]string{

@@ -36,12 +36,12 @@ func (m *Manager) commit(ctx context.Context, req commands.Request, command fsm.
 }
 
 // recordOf returns the command that stores a definite rejection, and nil for any other error. The lack of an agent is not
-// stored, so that the caller can plan the request itself and send it under the same id.
+// stored, so that the caller can plan the request itself and send it under the same id. Nor is a changed state, which stays changed.
 func recordOf(err error) *fsm.RecordVerdict {
 	if e, ok := errors.AsType[*apierror.TaskError](err); ok && e.Failure.GetReason() != taskreason.NoAgent {
 		return e.Record()
 	}
-	if e, ok := errors.AsType[*apierror.RejectedError](err); ok && e.Verdict.Reason != fsm.StaleTerm {
+	if e, ok := errors.AsType[*apierror.RejectedError](err); ok && e.Verdict.Reason != fsm.StaleTerm && e.Verdict.Reason != fsm.StateChanged {
 		return &fsm.RecordVerdict{Reason: e.Verdict.Reason, Facts: e.Verdict.Facts}
 	}
 	return nil

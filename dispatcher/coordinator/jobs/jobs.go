@@ -6,7 +6,8 @@
 //
 //   - A job outlives the call that started it. A retry with the same id joins the job instead of starting over.
 //   - A job ends by storing a verdict under the request's id, even if it rejects the request before there is a command. Otherwise a
-//     delayed duplicate could succeed after the caller was told of a failure. The exception is that no agent is available.
+//     delayed duplicate could succeed after the caller was told of a failure. The exceptions are a stale request, and that
+//     no agent is available.
 //   - The verdict is stored with a fingerprint of the request, not of the command. A retry at the next leader may find other split
 //     keys or another start position, and must still get the first verdict.
 //   - A slot is created only while the state has a reservation for its changefeed, and a changefeed is deleted only after its slot
@@ -145,6 +146,9 @@ func (m *Manager) run(ctx context.Context, req commands.Request) (fsm.Verdict, e
 	if done {
 		return verdict, nil
 	}
+	if req, verdict = commands.CheckUnchanged(view, req); !verdict.OK() {
+		return verdict, nil // it need not be stored, because a duplicate is as stale
+	}
 	if task, problem := taskOf(view, req); task != nil || problem != nil {
 		verdict, err = m.runSingleTask(ctx, view, req)
 	} else {
@@ -160,6 +164,9 @@ func (m *Manager) run(ctx context.Context, req commands.Request) (fsm.Verdict, e
 // agent look at the source and the sink.
 func (m *Manager) DryRun(ctx context.Context, view *fsm.View, req commands.Request) (fsm.Verdict, error) {
 	if v, done := m.immediateVerdict(view, req); done {
+		return v, nil
+	}
+	if _, v := commands.CheckUnchanged(view, req); !v.OK() {
 		return v, nil
 	}
 	var command fsm.Command

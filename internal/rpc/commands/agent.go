@@ -1,6 +1,8 @@
 package commands
 
 import (
+	"google.golang.org/protobuf/proto"
+
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/changefeed/feeduri"
 	"github.com/weir-project/weir/fsm"
@@ -56,23 +58,28 @@ func StartsWithCopy(start *weirv1.Position) bool {
 	return at.Stage == fsm.StageNone && at.TS > 0
 }
 
-// CheckUnchanged rejects a stale request before an agent acts on it.
-func CheckUnchanged(view *fsm.View, req Request) fsm.Verdict {
-	_, isRetry := view.Request(fsm.RequestID(req.GetHeader().GetRequestId()))
+// CheckUnchanged rejects a stale request before an agent acts on it, and returns the request with which to continue. If the agent
+// changes a database, that one names no state any more: a rejection after that would claim that nothing was done.
+func CheckUnchanged(view *fsm.View, req Request) (Request, fsm.Verdict) {
 	seenIndex := req.GetHeader().GetSeenIndex()
-	if seenIndex == 0 || isRetry {
-		return fsm.Verdict{Reason: fsm.Accepted}
+	if seenIndex == 0 {
+		return req, fsm.Verdict{Reason: fsm.Accepted}
 	}
+	var like fsm.Command // it concerns the same objects
 	switch r := req.(type) {
-	case *weirv1.CopyTablesRequest: // it has no command, and concerns the same objects as this one
-		return view.CheckUnchanged(dropTables(&weirv1.DropTablesRequest{Changefeed: r.GetChangefeed(), Tables: r.GetTables()}), seenIndex)
-	case *weirv1.CreateChangefeedRequest, *weirv1.AdmitOperatorRequest: // an agent only reads, and Apply checks the result
-		return fsm.Verdict{Reason: fsm.Accepted}
+	case *weirv1.CreateChangefeedRequest, *weirv1.AdmitOperatorRequest: // Apply checks the result
+		return req, fsm.Verdict{Reason: fsm.Accepted}
+	case *weirv1.CopyTablesRequest:
+		like = dropTables(&weirv1.DropTablesRequest{Changefeed: r.GetChangefeed(), Tables: r.GetTables()})
 	case *weirv1.AddTablesRequest:
-		return view.CheckUnchanged(&fsm.AddTables{Changefeed: r.GetChangefeed()}, seenIndex)
+		like = &fsm.AddTables{Changefeed: r.GetChangefeed()}
 	case *weirv1.ResumeChangefeedRequest:
-		return view.CheckUnchanged(&fsm.ResumeChangefeed{Name: r.GetName()}, seenIndex)
-	default:
-		return view.CheckUnchanged(nil, seenIndex)
+		like = &fsm.ResumeChangefeed{Name: r.GetName()}
+		if !r.GetRecopy() { // the agent only reads
+			return req, view.CheckUnchanged(like, seenIndex)
+		}
 	}
+	checked := proto.CloneOf(req)
+	checked.GetHeader().SeenIndex = 0
+	return checked, view.CheckUnchanged(like, seenIndex)
 }

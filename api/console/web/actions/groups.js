@@ -5,11 +5,14 @@
 import { actionButton } from "./dialog.js";
 import { mutation } from "./request.js";
 
+/** The dry run names the barrier that is open now, but a busy group has another by the time that the person confirms. */
+const ENDS_BARRIER = "A barrier that is waiting for shards by then is canceled.";
+
 /** @param {api.Group} group */
 export function groupActions(group) {
   const { name, status } = group;
   const plan = () => ({
-    effect: "Every shard stops. The workers keep running, and own nothing until the group is resumed.",
+    effect: `Every shard stops. The workers keep running, and own nothing until the group is resumed. ${ENDS_BARRIER}`,
     mutation: mutation("pauseGroup", { name }),
   });
   return [
@@ -62,7 +65,7 @@ export function resumeShard(subject, group, shard) {
 export function parkShard(shard, group) {
   const { name } = shard;
   const plan = () => ({
-    effect: `Shard ${name} stops, and has no owner until you resume it. Ending a pause of its group does not resume it.`,
+    effect: `Shard ${name} stops, and has no owner until you resume it. Ending a pause of its group does not resume it. ${ENDS_BARRIER}`,
     mutation: mutation("changeShards", { group, park: [name] }),
   });
   return actionButton({ subject: shard, verb: "Park", title: `Park shard ${name} of group ${group}`, plan });

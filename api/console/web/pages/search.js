@@ -105,13 +105,14 @@ export function searchPage({ q = "" }) {
   const results = [
     ...shards.flatMap(({ links }) => links),
     ...groups.filter(matches).map(({ name }) => link(href("group", { name }), `Group ${name}`)),
-    ...(/^\d+$/.test(q) ? [replicates && dispatcherLink(q, `Dispatcher ${q}`), entryLink(q, `Log entry ${q}`)] : []),
-    ...(/^\d+\.\d+$/.test(q) ? [operatorLink(parseToken(q), `Operator ${q}`)] : []),
     ...servers.map(({ id }) => link(href("cluster", { server: id }), `Server ${id}`)),
     ...nodes.map(({ name }) => titledNodeLink(name)),
     ...ended.map((node) => link(href("events", { node, range: "7d" }), `Events of ${nodeNoun(node)} ${node}`)),
     ...changefeeds.filter(matches).map(({ name }) => link(href("changefeed", { name }), `Changefeed ${name}`)),
     ...barriers.flatMap(({ links }) => links),
+    // These may not exist.
+    ...(/^\d+$/.test(q) ? [replicates && dispatcherLink(q, `Look up dispatcher ${q}`), entryLink(q, `Look up log entry ${q}`)] : []),
+    ...(/^\d+\.\d+$/.test(q) ? [operatorLink(parseToken(q), `Look up operator ${q}`)] : []),
     replicates && link(href("map", { table: q }), `Tables whose name contains “${q}”`),
   ].filter((result) => typeof result === "object");
   const items = results.map((result) => h("li", { key: result.props.href }, result));
