@@ -14,8 +14,8 @@ import (
 // groupBarrierLog has two groups whose barriers and watermarks meet every other command of groups. The digests of level 8 use it, so it
 // must keep making the same picks in the same order.
 func groupBarrierLog(seed uint64, level uint32) []fsm.Entry {
-	l := newLevel5Log(seed, level, level)
-	r := l.level4Log
+	l := newPinnedLog(seed, level, level)
+	r := l.groupLog
 	for step := range 500 {
 		if step%25 == 0 {
 			l.do(&fsm.CreateGroup{Name: "g1", Count: 2}, &fsm.CreateGroup{Name: "g2", Shards: []string{"a", "b"}})
@@ -49,7 +49,7 @@ func groupBarrierLog(seed uint64, level uint32) []fsm.Entry {
 	return l.entries
 }
 
-func (l *level5Log) joinBarriers(group string) {
+func (l *pinnedLog) joinBarriers(group string) {
 	older, _ := l.state.Node(fsm.WorkerName(group, "old"))
 	l.do(&fsm.Goodbye{Node: older.Name, Incarnation: older.Incarnation})
 	removesAction := l.state.Meta().Level >= fsm.Level9 && l.pick(4) == 0
@@ -58,7 +58,7 @@ func (l *level5Log) joinBarriers(group string) {
 		if old.Barriers == 0 || l.pick(3) == 0 || removesAction {
 			l.do(&fsm.Goodbye{Node: old.Name, Incarnation: old.Incarnation})
 		}
-		support := oneOf(l.level4Log, fsm.BarriersArrive, fsm.BarriersAct)
+		support := oneOf(l.groupLog, fsm.BarriersArrive, fsm.BarriersAct)
 		if removesAction {
 			support = fsm.BarriersArrive
 		}
@@ -72,8 +72,8 @@ func (l *level5Log) joinBarriers(group string) {
 }
 
 // reportShards sends a report for each shard. Most are arrivals at the newest barrier.
-func (l *level5Log) reportShards(groupName, name string) {
-	r := l.level4Log
+func (l *pinnedLog) reportShards(groupName, name string) {
+	r := l.groupLog
 	group, _ := l.state.Group(groupName)
 	b, _ := l.state.OpenGroupBarrier(group.ID)
 	var commands []fsm.Command
@@ -96,7 +96,7 @@ func (l *level5Log) reportShards(groupName, name string) {
 	l.do(append(commands, &fsm.Tick{})...)
 }
 
-func (l *level5Log) advanceGroup(name string) {
+func (l *pinnedLog) advanceGroup(name string) {
 	group, _ := l.state.Group(name)
 	m := &fsm.AdvanceCheckpoint{Changefeed: group.ID, Run: group.Run, To: fsm.At(group.Watermark.TS + uint64(l.pick(3)))}
 	for inc := range l.state.RunningIncarnations(group.ID) {
@@ -141,8 +141,8 @@ func TestRandomGroupBarriersReachEveryOutcomeAndSurviveSnapshots(t *testing.T) {
 }
 
 // newBarrierGroup runs the first shard of the group g, on a worker without an action.
-func newBarrierGroup(t *testing.T, shards *fsm.CreateGroup) (l *level5Log, group fsm.Changefeed, arrive func(number uint64) fsm.Reason) {
-	l = newLevel5Log(0, fsm.HighestLevel, fsm.HighestLevel)
+func newBarrierGroup(t *testing.T, shards *fsm.CreateGroup) (l *pinnedLog, group fsm.Changefeed, arrive func(number uint64) fsm.Reason) {
+	l = newPinnedLog(0, fsm.HighestLevel, fsm.HighestLevel)
 	l.apply(shards, &fsm.RegisterNode{Node: "g/w", Group: "g", LeaseMS: 2000, ClockClass: 1, Protocol: 1, Barriers: fsm.BarriersArrive})
 	group, _ = l.state.Group("g")
 	_, row, _ := l.state.Shard(group, "0")

@@ -7,26 +7,26 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// level4Log mixes the commands of level 4, and the life cycle of workers and shards, into an upgradedLog. The digest of level 4
+// groupLog mixes the commands of level 4, and the life cycle of workers and shards, into an upgradedLog. The digest of level 4
 // is computed from it, so it must keep making the same picks in the same order.
-type level4Log struct {
+type groupLog struct {
 	*upgradedLog
 	state *fsm.State
 }
 
 const level4UpgradeIndex = 300
 
-// newLevel4Log returns a log that starts at level 4, or is upgraded with the state that level 1 or level 3 has left.
-func newLevel4Log(seed uint64) *level4Log {
+// newGroupLog returns a log that starts at level 4, or is upgraded with the state that level 1 or level 3 has left.
+func newGroupLog(seed uint64) *groupLog {
 	log := []*upgradedLog{
 		newUpgradedLog(seed, fsm.Level4, 1),
 		newUpgradedLog(seed, fsm.Level4, level4UpgradeIndex),
 		newUpgradedLog(seed, fsm.Level3, 1),
 	}[seed%3]
-	return &level4Log{upgradedLog: log, state: log.random.State()}
+	return &groupLog{upgradedLog: log, state: log.random.State()}
 }
 
-func (l *level4Log) next() fsm.Entry {
+func (l *groupLog) next() fsm.Entry {
 	meta := l.state.Meta()
 	if meta.Index == level4UpgradeIndex {
 		l.level = fsm.Level4
@@ -43,7 +43,7 @@ func (l *level4Log) next() fsm.Entry {
 	return l.apply(generate())
 }
 
-func (l *level4Log) apply(commands ...fsm.Command) fsm.Entry {
+func (l *groupLog) apply(commands ...fsm.Command) fsm.Entry {
 	meta := l.state.Meta()
 	e := fsm.Entry{Index: meta.Index + 1, Term: meta.RaftTerm}
 	for _, command := range commands {
@@ -55,7 +55,7 @@ func (l *level4Log) apply(commands ...fsm.Command) fsm.Entry {
 	return e
 }
 
-func oneOf[T any](l *level4Log, choices ...T) T {
+func oneOf[T any](l *groupLog, choices ...T) T {
 	if len(choices) == 0 {
 		var none T
 		return none
@@ -64,7 +64,7 @@ func oneOf[T any](l *level4Log, choices ...T) T {
 }
 
 // usually returns common nine times in ten, and otherwise one of rare.
-func usually[T any](l *level4Log, common T, rare ...T) T {
+func usually[T any](l *groupLog, common T, rare ...T) T {
 	if l.pick(10) > 0 {
 		return common
 	}
@@ -72,20 +72,20 @@ func usually[T any](l *level4Log, common T, rare ...T) T {
 }
 
 // groupName sometimes returns the name of a changefeed, or an invalid one.
-func (l *level4Log) groupName() string { return usually(l, oneOf(l, "g1", "g2"), "f1", "G", "g-") }
+func (l *groupLog) groupName() string { return usually(l, oneOf(l, "g1", "g2"), "f1", "G", "g-") }
 
-func (l *level4Log) shardNames() (names []string) {
+func (l *groupLog) shardNames() (names []string) {
 	for range l.pick(3) {
 		names = append(names, usually(l, oneOf(l, "a", "b", "c", "0"), "1", "a ", "\n", "zürich"))
 	}
 	return names
 }
 
-func (l *level4Log) rules() fsm.PlacementRules {
+func (l *groupLog) rules() fsm.PlacementRules {
 	return fsm.PlacementRules{Require: usually[fsm.Labels](l, "", "zone=a", "="), SpreadBy: oneOf(l, "", "zone")}
 }
 
-func (l *level4Log) groupCommand() fsm.Command {
+func (l *groupLog) groupCommand() fsm.Command {
 	name := l.groupName()
 	return usually[fsm.Command](l,
 		oneOf[fsm.Command](l,
@@ -102,11 +102,11 @@ func (l *level4Log) groupCommand() fsm.Command {
 		&fsm.CreateChangefeed{Name: name, Source: "wal2json:/source", Sink: "sqlite:/" + name, SinkFenced: true})
 }
 
-func (l *level4Log) workerName(group string) fsm.NodeName {
+func (l *groupLog) workerName(group string) fsm.NodeName {
 	return fsm.WorkerName(group, oneOf(l, "w1", "w2"))
 }
 
-func (l *level4Log) workerCommand() fsm.Command {
+func (l *groupLog) workerCommand() fsm.Command {
 	if l.state.Meta().Policy.MaxNodes < 12 { // the policy of randomLog leaves no room for workers
 		return &fsm.UpdatePolicy{Settings: []fsm.PolicySetting{{Name: "max_nodes", Value: 12}, {Name: "max_dispatchers", Value: 80}}}
 	}
@@ -133,7 +133,7 @@ func (l *level4Log) workerCommand() fsm.Command {
 }
 
 // shardCommand usually takes a shard to its next phase. The shard may be one that is being removed.
-func (l *level4Log) shardCommand() fsm.Command {
+func (l *groupLog) shardCommand() fsm.Command {
 	group := oneOf(l, slices.Collect(l.state.Groups())...)
 	shard := oneOf(l, slices.Collect(l.state.Tables(group.ID))...)
 	row := oneOf(l, slices.Collect(l.state.DispatchersOfTable(shard.ID))...)
@@ -160,7 +160,7 @@ func (l *level4Log) shardCommand() fsm.Command {
 		&fsm.AdvanceCheckpoint{Changefeed: group.ID, Run: group.Run, To: fsm.At(10)})
 }
 
-func (l *level4Log) shardReport(row fsm.Dispatcher) fsm.Command {
+func (l *groupLog) shardReport(row fsm.Dispatcher) fsm.Command {
 	report := fsm.PlacementReport{What: fsm.ReportRunning}
 	if row.Phase == fsm.Stopping {
 		report.What = fsm.ReportStopped
@@ -177,7 +177,7 @@ func (l *level4Log) shardReport(row fsm.Dispatcher) fsm.Command {
 }
 
 // otherCommand returns a command of level 4 that is meant for changefeeds or the cluster. It sometimes names a group instead.
-func (l *level4Log) otherCommand() fsm.Command {
+func (l *groupLog) otherCommand() fsm.Command {
 	feed := oneOf(l, slices.Collect(l.state.ChangefeedsAndGroups())...)
 	table := oneOf(l, slices.Collect(l.state.Tables(feed.ID))...)
 	row := oneOf(l, slices.Collect(l.state.DispatchersOfTable(table.ID))...)

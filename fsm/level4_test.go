@@ -20,7 +20,7 @@ import (
 func TestLevel4ReplaysRandomLogsAsReleased(t *testing.T) {
 	sum, seen := sha256.New(), map[string]bool{}
 	for seed := range uint64(12) {
-		log, s := newLevel4Log(seed), fsm.New()
+		log, s := newGroupLog(seed), fsm.New()
 		for range 2000 {
 			e := log.next()
 			for i, v := range replayEntry(t, sum, s, e) {

@@ -21,8 +21,8 @@ type crashSeries struct {
 // it, so that even the smallest change of a constant changes the digest. A log for a later level is upgraded with the crashes that
 // level 5 has recorded.
 func crashLog(seed uint64, level uint32) []fsm.Entry {
-	l := newLevel5Log(seed, fsm.Level5, level)
-	r := l.level4Log
+	l := newPinnedLog(seed, fsm.Level5, level)
+	r := l.groupLog
 	l.do(&fsm.CreateGroup{Name: "g1", Count: 3})
 	for step := range 8 {
 		if step == 2 && level > fsm.Level5 {
@@ -50,7 +50,7 @@ func crashLog(seed uint64, level uint32) []fsm.Entry {
 // crashThresholdLog reaches the thresholds that random series miss. A shard kills many workers as soon as it starts. Much later,
 // a few workers without shards crash at the age of about a minute, and the shard then kills workers of that age.
 func crashThresholdLog(seed uint64, level uint32) []fsm.Entry {
-	l := newLevel5Log(seed, level, level)
+	l := newPinnedLog(seed, level, level)
 	l.do(&fsm.CreateGroup{Name: "g1", Count: 1})
 	crash := func(times, idleMS, shards int) {
 		for range times {
@@ -65,7 +65,7 @@ func crashThresholdLog(seed uint64, level uint32) []fsm.Entry {
 	crash(1, 40_000, 1)
 	crash(1, 20_000, 1)
 	for range 8 {
-		crash(1, oneOf(l.level4Log, 0, 5000, 10_000, 20_000), 1)
+		crash(1, oneOf(l.groupLog, 0, 5000, 10_000, 20_000), 1)
 	}
 	l.wait(600_000)
 	crash(1+int(seed/2), 60_000+beyond, 0)
@@ -76,13 +76,13 @@ func crashThresholdLog(seed uint64, level uint32) []fsm.Entry {
 	return l.entries
 }
 
-func (l *level5Log) duration() int {
-	r := l.level4Log
+func (l *pinnedLog) duration() int {
+	r := l.groupLog
 	return usually(r, oneOf(r, 1, 100, 1000, 2000, 5000, 5000, 8000, 12_000, 20_000, 60_000), 60_000, 150_000, 300_000) + l.pick(3) - 1
 }
 
-func (l *level5Log) crashOnce(series crashSeries) {
-	r := l.level4Log
+func (l *pinnedLog) crashOnce(series crashSeries) {
+	r := l.groupLog
 	worker := l.joinIdle(oneOf(r, "w1", "w2"))
 	if l.pick(6) == 0 { // a healthy worker, which is lost later
 		l.place(l.joinIdle("old"), l.pick(8)&^series.shards)
@@ -106,18 +106,18 @@ func (l *level5Log) crashOnce(series crashSeries) {
 	l.wait(series.pauseMS)
 }
 
-func (l *level5Log) joinIdle(name string) fsm.Node {
+func (l *pinnedLog) joinIdle(name string) fsm.Node {
 	l.do(l.crashingWorker(fsm.WorkerName("g1", name)))
 	worker, _ := l.state.Node(fsm.WorkerName("g1", name))
 	return worker
 }
 
-func (l *level5Log) crashingWorker(name fsm.NodeName) *fsm.RegisterNode {
+func (l *pinnedLog) crashingWorker(name fsm.NodeName) *fsm.RegisterNode {
 	return &fsm.RegisterNode{Node: name, Group: "g1", LeaseMS: 3000, ClockClass: 1, Protocol: 1, BootID: "boot", LockDevice: 1, LockInode: 1}
 }
 
 // place starts those of the shards that have no owner.
-func (l *level5Log) place(worker fsm.Node, shards int) {
+func (l *pinnedLog) place(worker fsm.Node, shards int) {
 	for i, row := range slices.Collect(l.state.Dispatchers()) {
 		if shards>>i&1 == 1 && row.Phase == fsm.Absent {
 			l.do(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: row.ID, To: worker.Name})
@@ -126,8 +126,8 @@ func (l *level5Log) place(worker fsm.Node, shards int) {
 }
 
 // endRuns has shards fail or stop while their worker lives, which counts toward clearing them.
-func (l *level5Log) endRuns(worker fsm.Node) {
-	r := l.level4Log
+func (l *pinnedLog) endRuns(worker fsm.Node) {
+	r := l.groupLog
 	for _, row := range slices.Collect(l.state.DispatchersOn(worker.Incarnation)) {
 		if l.pick(3) == 0 {
 			l.do(&fsm.AdmitOperator{Op: fsm.OpRemove, Dispatcher: row.ID})
@@ -140,8 +140,8 @@ func (l *level5Log) endRuns(worker fsm.Node) {
 }
 
 // crash ends a worker by an expiry or by a proof of its exit, and rarely by a graceful shutdown.
-func (l *level5Log) crash(worker fsm.Node, expire bool) {
-	r := l.level4Log
+func (l *pinnedLog) crash(worker fsm.Node, expire bool) {
+	r := l.groupLog
 	if expire {
 		if l.pick(3) == 0 { // the new leader has never renewed the worker
 			term := l.state.Meta().Term + 1

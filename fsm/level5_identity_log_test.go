@@ -8,7 +8,7 @@ import (
 
 // identityLog has the schema changes and reconciliations of the changefeed app, whose source gives its tables ids.
 type identityLog struct {
-	*level5Log
+	*pinnedLog
 	lastTS uint64
 	// replaces makes every traced transaction give the name of a replicated table to another, which random traces rarely do.
 	replaces bool
@@ -24,8 +24,8 @@ func tableReplacementLog(seed uint64, level uint32) []fsm.Entry {
 
 // recordIdentities upgrades half of its logs with tables that level 4 has left without ids.
 func recordIdentities(seed uint64, level uint32, replaces bool) []fsm.Entry {
-	l := &identityLog{level5Log: newLevel5Log(seed, fsm.Level4+uint32(seed%2), level), lastTS: 10, replaces: replaces}
-	r, source := l.level4Log, "postgres://db/app"
+	l := &identityLog{pinnedLog: newPinnedLog(seed, fsm.Level4+uint32(seed%2), level), lastTS: 10, replaces: replaces}
+	r, source := l.groupLog, "postgres://db/app"
 	if replaces && seed%3 == 0 { // a table that is dropped and created again must stay all the same
 		source += "?new_tables=ignore"
 	}
@@ -62,23 +62,23 @@ func (l *identityLog) feed() fsm.Changefeed {
 }
 
 func (l *identityLog) name() fsm.TableRef {
-	r := l.level4Log
+	r := l.groupLog
 	return publicTable(usually(r, oneOf(r, "x", "y", "z", "p1", "p2", "p3"), "pother", "weir_own"))
 }
 
 func (l *identityLog) sourceID() fsm.SourceID { return fsm.SourceID(l.pick(9)) }
 
 func (l *identityLog) table() fsm.Table {
-	return oneOf(l.level4Log, slices.Collect(l.state.Tables(l.feed().ID))...)
+	return oneOf(l.groupLog, slices.Collect(l.state.Tables(l.feed().ID))...)
 }
 
 // outsider usually returns one that the changefeed has, if it has any.
 func (l *identityLog) outsider() fsm.Outsider {
-	return oneOf(l.level4Log, append(l.feed().Catalog.Outsiders.All(), fsm.Outsider{ID: l.sourceID()})...)
+	return oneOf(l.groupLog, append(l.feed().Catalog.Outsiders.All(), fsm.Outsider{ID: l.sourceID()})...)
 }
 
 func (l *identityLog) tableCommand() fsm.Command {
-	r, feed, name := l.level4Log, l.feed(), l.name()
+	r, feed, name := l.groupLog, l.feed(), l.name()
 	switch l.pick(8) {
 	case 0:
 		return &fsm.AddTables{
@@ -99,7 +99,7 @@ func (l *identityLog) tableCommand() fsm.Command {
 }
 
 func (l *identityLog) reconciliation() fsm.Command {
-	r, feed := l.level4Log, l.feed()
+	r, feed := l.groupLog, l.feed()
 	m := &fsm.ReconcileTables{
 		ID: feed.ID, Run: usually(r, feed.Run, 0), AsOf: fsm.At(usually(r, l.lastTS+1, l.lastTS-5, l.lastTS+15)), Origin: oneOf(r, "a", "b"),
 		Forget: l.pick(25) == 0, Surveyed: l.pick(2) == 0,
@@ -122,7 +122,7 @@ func (l *identityLog) reconciliation() fsm.Command {
 
 // restart pauses and resumes the changefeed, perhaps with another source or with a rewind.
 func (l *identityLog) restart() {
-	r := l.level4Log
+	r := l.groupLog
 	l.do(&fsm.PauseChangefeed{Name: "app"})
 	l.obey(100)
 	l.do(&fsm.UpdateChangefeed{Name: "app", Source: oneOf(r, "postgres://db/app", "postgres://standby/app")})
@@ -133,7 +133,7 @@ func (l *identityLog) restart() {
 // spec describes a transaction that creates, drops, renames or only observes some tables. Some specs have effects by name
 // instead of traces, as those from agents of release 0.3.0 do.
 func (l *identityLog) spec() fsm.BarrierSpec {
-	r := l.level4Log
+	r := l.groupLog
 	spec := fsm.BarrierSpec{Influence: fsm.InfluenceTables, Trigger: true}
 	place := func(name fsm.TableRef) uint32 {
 		if !slices.Contains(spec.Tables, name) {

@@ -7,26 +7,26 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// level5Log records a random log for the digests of levels 5 to 8, so its methods must keep making the same picks in the same order.
+// pinnedLog records a random log for the digests of levels 5 to 8, so its methods must keep making the same picks in the same order.
 // The commands of groups are in this file. Crashes and the ids of tables need long sequences of matching commands, which a
 // mixed log would hardly ever have, and so each has a generator of its own.
-type level5Log struct {
-	*level4Log
+type pinnedLog struct {
+	*groupLog
 	entries []fsm.Entry
 	// pinned is the level that the digest is for. The log may begin at a lower one.
 	pinned uint32
 }
 
-// newLevel5Log returns a log that has reached a level, and has the default policy.
-func newLevel5Log(seed uint64, level, pinned uint32) *level5Log {
+// newPinnedLog returns a log that has reached a level, and has the default policy.
+func newPinnedLog(seed uint64, level, pinned uint32) *pinnedLog {
 	log := newUpgradedLog(seed, level, 1)
-	l := &level5Log{level4Log: &level4Log{upgradedLog: log, state: log.random.State()}, pinned: pinned}
+	l := &pinnedLog{groupLog: &groupLog{upgradedLog: log, state: log.random.State()}, pinned: pinned}
 	l.entries = append(l.entries, log.next(), log.next())
 	l.do(&fsm.SetPolicy{Policy: fsm.DefaultPolicy()})
 	return l
 }
 
-func (l *level5Log) do(commands ...fsm.Command) {
+func (l *pinnedLog) do(commands ...fsm.Command) {
 	if l.state.Meta().Level >= fsm.Level6 {
 		for _, command := range commands {
 			l.addLevel6Fields(command)
@@ -36,9 +36,9 @@ func (l *level5Log) do(commands ...fsm.Command) {
 }
 
 // upgrade raises the level to the pinned one.
-func (l *level5Log) upgrade() { l.upgradeTo(l.pinned) }
+func (l *pinnedLog) upgrade() { l.upgradeTo(l.pinned) }
 
-func (l *level5Log) upgradeTo(level uint32) {
+func (l *pinnedLog) upgradeTo(level uint32) {
 	if level >= fsm.Level6 {
 		l.tryLevel6()
 	}
@@ -57,7 +57,7 @@ func (l *level5Log) upgradeTo(level uint32) {
 }
 
 // wait advances the state machine's time. The ticks renew no lease.
-func (l *level5Log) wait(ms int) {
+func (l *pinnedLog) wait(ms int) {
 	ticks := []fsm.Command{&fsm.Tick{}} // the first tick of a term adds no time
 	for ; ms > 0; ms -= fsm.MaxTickMS {
 		ticks = append(ticks, &fsm.Tick{ElapsedMS: uint32(min(ms, fsm.MaxTickMS))})
@@ -65,13 +65,13 @@ func (l *level5Log) wait(ms int) {
 	l.do(ticks...)
 }
 
-func (l *level5Log) report(node fsm.Node, r fsm.PlacementReport, id fsm.DispatcherID, epoch fsm.Epoch) {
+func (l *pinnedLog) report(node fsm.Node, r fsm.PlacementReport, id fsm.DispatcherID, epoch fsm.Epoch) {
 	r.Dispatcher, r.Epoch = id, epoch
 	l.do(&fsm.ReportPlacements{Node: node.Name, Incarnation: node.Incarnation, Reports: []fsm.PlacementReport{r}})
 }
 
 // obey reports success for about the given percentage of the orders that the nodes have.
-func (l *level5Log) obey(percent int) {
+func (l *pinnedLog) obey(percent int) {
 	for _, node := range slices.Collect(l.state.Nodes()) {
 		for _, order := range slices.Collect(l.state.Orders(node.Incarnation)) {
 			switch {
@@ -90,7 +90,7 @@ func (l *level5Log) obey(percent int) {
 // mixedLog has the commands of all levels. Half of the logs are upgraded with the state that level 4 has left. A log for a later
 // level spends its first steps at level 5.
 func mixedLog(seed uint64, level uint32) []fsm.Entry {
-	l := &level5Log{level4Log: newLevel4Log(seed), pinned: level}
+	l := &pinnedLog{groupLog: newGroupLog(seed), pinned: level}
 	for range level4UpgradeIndex + 1 + 500*(seed%2) {
 		l.entries = append(l.entries, l.next())
 	}
@@ -111,7 +111,7 @@ func mixedLog(seed uint64, level uint32) []fsm.Entry {
 
 // resizeLog has only groups, whose workers mostly live and obey, so that warm-ups and resizes get far.
 func resizeLog(seed uint64, level uint32) []fsm.Entry {
-	l := newLevel5Log(seed, level, level)
+	l := newPinnedLog(seed, level, level)
 	l.do(&fsm.UpdatePolicy{Settings: []fsm.PolicySetting{
 		{Name: "max_nodes", Value: 5 + seed%4}, {Name: "max_operators", Value: 2 + 12*(seed%3)},
 	}})
@@ -125,7 +125,7 @@ func resizeLog(seed uint64, level uint32) []fsm.Entry {
 }
 
 // exceedLimits registers more workers than one group may have, and changes named shards in a cluster that is above a lowered limit.
-func (l *level5Log) exceedLimits() {
+func (l *pinnedLog) exceedLimits() {
 	l.do(&fsm.UpdatePolicy{Settings: []fsm.PolicySetting{{Name: "max_nodes", Value: 15}, {Name: "max_dispatchers", Value: 1000}}},
 		&fsm.CreateGroup{Name: "crowd", Shards: []string{"a", "b"}})
 	for i := range 9 {
@@ -136,14 +136,14 @@ func (l *level5Log) exceedLimits() {
 }
 
 // resizePausedGroup merges about as many shards into one as that shard can list as its predecessors.
-func (l *level5Log) resizePausedGroup(seed uint64) {
+func (l *pinnedLog) resizePausedGroup(seed uint64) {
 	l.do(&fsm.CreateGroup{Name: "wide", Count: 64 + uint32(seed%2)},
 		&fsm.RegisterNode{Node: "wide/w1", Group: "wide", LeaseMS: 2000, ClockClass: 1, Protocol: 1, Resizable: true},
 		&fsm.PauseGroup{Name: "wide"}, &fsm.ResizeGroup{Name: "wide", Count: 1})
 	l.do(&fsm.RemoveGroup{Name: "wide"})
 }
 
-func (l *level5Log) groupStep() {
+func (l *pinnedLog) groupStep() {
 	if l.state.Meta().Level >= fsm.Level7 && l.pick(6) == 0 {
 		l.level7Step()
 		return
@@ -172,11 +172,11 @@ func (l *level5Log) groupStep() {
 	case n < 39:
 		l.do(l.groupCommand())
 	default:
-		l.wait(oneOf(l.level4Log, 100, 1000, 3000))
+		l.wait(oneOf(l.groupLog, 100, 1000, 3000))
 	}
 }
 
-func (l *level5Log) placeShards() {
+func (l *pinnedLog) placeShards() {
 	group, _ := l.state.Group(l.groupName())
 	var adds []fsm.Command
 	for _, row := range l.state.Shards(group.ID) {
@@ -188,8 +188,8 @@ func (l *level5Log) placeShards() {
 }
 
 // registration sometimes names an agent, or more workers than the cluster has room for.
-func (l *level5Log) registration() fsm.Command {
-	r, group := l.level4Log, l.groupName()
+func (l *pinnedLog) registration() fsm.Command {
+	r, group := l.groupLog, l.groupName()
 	m := &fsm.RegisterNode{
 		Node: usually(r, l.workerName(group), fsm.WorkerName(group, "w3"), fsm.WorkerName(group, "w4")), Group: group,
 		LeaseMS: 2000, ClockClass: 1, Protocol: 1, BootID: "boot", LockDevice: 1, LockInode: 1,
@@ -202,16 +202,16 @@ func (l *level5Log) registration() fsm.Command {
 	return m
 }
 
-func (l *level5Log) limitCommand() fsm.Command {
-	r := l.level4Log
+func (l *pinnedLog) limitCommand() fsm.Command {
+	r := l.groupLog
 	limit := usually(r, oneOf[uint32](r, 0, 2, 5), 1<<31)
 	return oneOf[fsm.Command](r,
 		&fsm.CreateGroup{Name: l.groupName(), Count: oneOf[uint32](r, 2, 4, 6), MaxPerWorker: limit},
 		&fsm.UpdateGroup{Name: l.groupName(), MaxPerWorker: limit})
 }
 
-func (l *level5Log) resizeCommand() fsm.Command {
-	r := l.level4Log
+func (l *pinnedLog) resizeCommand() fsm.Command {
+	r := l.groupLog
 	m := &fsm.ResizeGroup{Name: l.groupName(), Count: usually(r, oneOf[uint32](r, 0, 1, 2, 3, 4, 6, 8), 256, 257, 10_001)}
 	if l.pick(2) == 0 {
 		m.Auto = fsm.AutoResize{
@@ -223,8 +223,8 @@ func (l *level5Log) resizeCommand() fsm.Command {
 }
 
 // reshardCommand usually returns a step of the group's resize, or else one toward another count.
-func (l *level5Log) reshardCommand() fsm.Command {
-	r := l.level4Log
+func (l *pinnedLog) reshardCommand() fsm.Command {
+	r := l.groupLog
 	group, _ := l.state.Group(l.groupName())
 	m := &fsm.Reshard{Count: oneOf[uint32](r, 1, 2, 3, 4, 6, 8)}
 	if group.Resizing.Left > 0 && l.pick(8) > 0 {
@@ -247,8 +247,8 @@ func (l *level5Log) reshardCommand() fsm.Command {
 }
 
 // disturbance ends a worker or an operator, or stops a group.
-func (l *level5Log) disturbance() fsm.Command {
-	r := l.level4Log
+func (l *pinnedLog) disturbance() fsm.Command {
+	r := l.groupLog
 	node, op := oneOf(r, slices.Collect(l.state.Nodes())...), oneOf(r, slices.Collect(l.state.Operators())...)
 	return oneOf[fsm.Command](r,
 		&fsm.ExpireNode{Node: node.Name, Incarnation: node.Incarnation, ExpectTick: node.LastTick},

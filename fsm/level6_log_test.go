@@ -11,8 +11,8 @@ import (
 // This file extends the generators of level 5 for the digests of level 6, so it must keep making the same picks in the same order.
 
 // addLevel6Fields sets the fields that level 6 appends to a command of an earlier level.
-func (l *level5Log) addLevel6Fields(command fsm.Command) {
-	r := l.level4Log
+func (l *pinnedLog) addLevel6Fields(command fsm.Command) {
+	r := l.groupLog
 	// The long text is truncated in the middle of a character.
 	text := func() string { return usually(r, oneOf(r, "", "panic"), "x"+strings.Repeat("ü", 600)) }
 	switch m := command.(type) {
@@ -39,7 +39,7 @@ func (l *level5Log) addLevel6Fields(command fsm.Command) {
 }
 
 // tryLevel6 sends each command and field of level 6 on its own, so that each is rejected below that level.
-func (l *level5Log) tryLevel6() {
+func (l *pinnedLog) tryLevel6() {
 	receipts, failsafe := l.crashingWorker("g1/w1"), l.crashingWorker("g1/w2")
 	receipts.Receipts, failsafe.FailsafeMS = true, 1000
 	l.entries = append(l.entries, l.apply(
@@ -49,8 +49,8 @@ func (l *level5Log) tryLevel6() {
 }
 
 // level6Step mostly decides the outcome of a running operator.
-func (l *level5Log) level6Step() {
-	r := l.level4Log
+func (l *pinnedLog) level6Step() {
+	r := l.groupLog
 	op := oneOf(r, slices.Collect(l.state.Operators())...)
 	switch n := l.pick(40); {
 	case n < 10:
@@ -77,8 +77,8 @@ func (l *level5Log) level6Step() {
 }
 
 // failWarmUp reports the failure of a warm-up, sometimes from a worker that has no such order.
-func (l *level5Log) failWarmUp() {
-	r := l.level4Log
+func (l *pinnedLog) failWarmUp() {
+	r := l.groupLog
 	nodes := slices.Collect(l.state.Nodes())
 	for _, node := range nodes {
 		for _, order := range slices.Collect(l.state.Orders(node.Incarnation)) {
@@ -89,8 +89,8 @@ func (l *level5Log) failWarmUp() {
 	}
 }
 
-func (l *level5Log) endStraggler() {
-	r := l.level4Log
+func (l *pinnedLog) endStraggler() {
+	r := l.groupLog
 	var stragglers []fsm.Straggler
 	for straggler := range l.state.Stragglers() {
 		stragglers = append(stragglers, straggler)
@@ -104,8 +104,8 @@ func (l *level5Log) endStraggler() {
 
 // warmUpLog has one group whose workers all warm up, so that many warm-ups are under way together, and fail repeatedly.
 func warmUpLog(seed uint64, level uint32) []fsm.Entry {
-	l := newLevel5Log(seed, level, level)
-	r := l.level4Log
+	l := newPinnedLog(seed, level, level)
+	r := l.groupLog
 	for range 40 {
 		l.do(&fsm.CreateGroup{Name: "g1", Count: 4})
 		for _, name := range []fsm.NodeName{"g1/w1", "g1/w2"} {
@@ -136,7 +136,7 @@ func warmUpLog(seed uint64, level uint32) []fsm.Entry {
 
 // limitLog reaches the limits and the rare cases that random logs miss. Its commands get no random fields.
 func limitLog(seed uint64, level uint32) []fsm.Entry {
-	l := newLevel5Log(seed, level, level)
+	l := newPinnedLog(seed, level, level)
 	do := func(commands ...fsm.Command) { l.entries = append(l.entries, l.apply(commands...)) }
 	join := func(name fsm.NodeName) fsm.Node {
 		m := l.crashingWorker(name)

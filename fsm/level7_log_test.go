@@ -11,12 +11,12 @@ import (
 // This file extends the generators of levels 5 and 6 for the digests of level 7, so it must keep making the same picks in the same order.
 
 // tryLevel7 sends each command and field of level 7 on its own, so that each is rejected below that level.
-func (l *level5Log) tryLevel7() {
+func (l *pinnedLog) tryLevel7() {
 	l.entries = append(l.entries, l.apply(l.recordCursors(), &fsm.ChangeShards{Group: "g1", Park: []string{"0"}}))
 }
 
-func (l *level5Log) level7Step() {
-	r := l.level4Log
+func (l *pinnedLog) level7Step() {
+	r := l.groupLog
 	switch n := l.pick(10); {
 	case n < 4:
 		l.do(l.recordCursors())
@@ -30,8 +30,8 @@ func (l *level5Log) level7Step() {
 }
 
 // recordCursors names any dispatcher, which may belong to a changefeed or be gone. Its words are often at a limit, or just beyond it.
-func (l *level5Log) recordCursors() fsm.Command {
-	r, m := l.level4Log, &fsm.RecordCursors{}
+func (l *pinnedLog) recordCursors() fsm.Command {
+	r, m := l.groupLog, &fsm.RecordCursors{}
 	for range l.pick(3) {
 		var words []string
 		for range usually(r, 1+l.pick(2), 0, 16, 30) {
@@ -47,8 +47,8 @@ func (l *level5Log) recordCursors() fsm.Command {
 	return m
 }
 
-func (l *level5Log) parkCommand() fsm.Command {
-	r := l.level4Log
+func (l *pinnedLog) parkCommand() fsm.Command {
+	r := l.groupLog
 	group := oneOf(r, slices.Collect(l.state.Groups())...)
 	shard := oneOf(r, slices.Collect(l.state.Tables(group.ID))...)
 	return &fsm.ChangeShards{
@@ -58,8 +58,8 @@ func (l *level5Log) parkCommand() fsm.Command {
 }
 
 // failShard ends a placement with an application's error. The long text is truncated in the middle of a character.
-func (l *level5Log) failShard() {
-	r := l.level4Log
+func (l *pinnedLog) failShard() {
+	r := l.groupLog
 	row := oneOf(r, slices.Collect(l.state.Dispatchers())...)
 	owner, _ := l.state.NodeOf(row.Incarnation)
 	l.report(owner, fsm.PlacementReport{
@@ -72,8 +72,8 @@ func (l *level5Log) failShard() {
 // parkingLog resizes one group, running or paused, while its shards record cursors, fail and are parked. Half of the logs are
 // upgraded with the state that level 6 has left.
 func parkingLog(seed uint64, level uint32) []fsm.Entry {
-	l := newLevel5Log(seed, level-uint32(seed%2), level)
-	r := l.level4Log
+	l := newPinnedLog(seed, level-uint32(seed%2), level)
+	r := l.groupLog
 	for step := range 40 {
 		if step == 10 && seed%2 == 1 {
 			l.upgrade()

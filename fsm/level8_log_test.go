@@ -10,15 +10,15 @@ import (
 // This file extends the generators of levels 5 to 7 for the digests of level 8, so it must keep making the same picks in the same order.
 
 // tryLevel8 sends each command and field of level 8 on its own, so that each is rejected below that level.
-func (l *level5Log) tryLevel8() {
+func (l *pinnedLog) tryLevel8() {
 	l.entries = append(l.entries, l.apply(
 		&fsm.RequestBarrier{Group: "g1", Name: "b"}, &fsm.CancelBarrier{Group: "g1", Name: "b"},
 		&fsm.UpdateGroup{Name: "g1", Tolerance: fsm.Tolerance{Set: true}}, &fsm.ResumeGroup{Name: "g1", Failed: true},
 		&fsm.PauseGroup{Name: "g1", SeenIndex: 1}, &fsm.ChangeShards{Group: "g2", Add: []string{"z"}, SeenIndex: 1}))
 }
 
-func (l *level5Log) level8Step() {
-	r, index := l.level4Log, l.state.Meta().Index
+func (l *pinnedLog) level8Step() {
+	r, index := l.groupLog, l.state.Meta().Index
 	seen := oneOf(r, 0, index, index-min(index, 20))
 	switch n := l.pick(10); {
 	case n < 5:
@@ -35,8 +35,8 @@ func (l *level5Log) level8Step() {
 }
 
 // stopWithNotes ends a placement with notes that may be missing, at the limit, beyond it, or text.
-func (l *level5Log) stopWithNotes() {
-	r := l.level4Log
+func (l *pinnedLog) stopWithNotes() {
+	r := l.groupLog
 	row := oneOf(r, slices.Collect(l.state.Dispatchers())...)
 	owner, _ := l.state.NodeOf(row.Incarnation)
 	notes := oneOf(r, "0a=1.0.7", "0a=2.-1.5 ff=1.0.3", "", usually(r, strings.Repeat("1", 1024), strings.Repeat("1", 1025), "0a=text"))
@@ -47,8 +47,8 @@ func (l *level5Log) stopWithNotes() {
 
 // notesLog has shards that leave notes, and are then started, resumed, split or merged.
 func notesLog(seed uint64, level uint32) []fsm.Entry {
-	l := newLevel5Log(seed, level, level)
-	r := l.level4Log
+	l := newPinnedLog(seed, level, level)
+	r := l.groupLog
 	for range 40 {
 		l.do(&fsm.CreateGroup{Name: "g1", Count: 4},
 			&fsm.RegisterNode{Node: "g1/w1", Group: "g1", LeaseMS: 2000, ClockClass: 1, Protocol: 1, Resizable: true})

@@ -116,8 +116,8 @@ func (f *forwarder) dial(ctx context.Context, address string) (net.Conn, error) 
 }
 
 // graceOf returns how long a stream of events, or else a download, may continue after its shard has begun to stop.
-func (f *forwarder) graceOf(endless bool) time.Duration {
-	if endless {
+func (f *forwarder) graceOf(ofEvents bool) time.Duration {
+	if ofEvents {
 		return f.StreamGrace
 	}
 	return f.downloadGrace

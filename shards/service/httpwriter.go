@@ -97,20 +97,20 @@ type responseWriter struct {
 	status  int
 	written int64
 	stream  *stream
-	// endless marks a stream of events, as opposed to a download.
-	endless, hijacked bool
+	// ofEvents marks a stream of events, as opposed to a download.
+	ofEvents, hijacked bool
 }
 
 func (w *responseWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
 // beginStream gives a download more time than a stream of events, because it can be completed without the shard.
-func (w *responseWriter) beginStream(endless bool) {
-	if w.hijacked || w.stream != nil && (w.endless || !endless) {
+func (w *responseWriter) beginStream(ofEvents bool) {
+	if w.hijacked || w.stream != nil && (w.ofEvents || !ofEvents) {
 		return
 	}
 	previous := w.stream
-	w.endless = endless
-	w.stream = w.request.openStream(w.request.ownership.dispatch.forwarder.graceOf(endless), func() { _ = interruptWrites(w.ResponseWriter) })
+	w.ofEvents = ofEvents
+	w.stream = w.request.openStream(w.request.ownership.dispatch.forwarder.graceOf(ofEvents), func() { _ = interruptWrites(w.ResponseWriter) })
 	previous.end()
 }
 
@@ -154,7 +154,7 @@ func (w *responseWriter) Flush() { _ = w.FlushError() }
 
 func (w *responseWriter) FlushError() error {
 	w.beforeWrite(0)
-	if !w.endless {
+	if !w.ofEvents {
 		w.beginStream(w.Header()["Content-Length"] == nil)
 	}
 	if w.status < http.StatusInternalServerError {

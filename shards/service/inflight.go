@@ -32,8 +32,8 @@ func nestingOf(ctx context.Context) nesting {
 
 // inFlight counts the requests for which a stopping shard waits.
 type inFlight struct {
-	// lasting counts those that are not expected to finish: streams and background work.
-	lasting atomic.Int64
+	// longLived counts those that are not expected to finish: streams and background work.
+	longLived atomic.Int64
 
 	mu sync.Mutex
 	// early counts those that were admitted before the stop, and late the others.
@@ -95,7 +95,7 @@ func (f *inFlight) isDrained() bool { return f.drained != nil && f.early+f.late 
 func (f *inFlight) idle() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.early+f.late <= f.lasting.Load()
+	return f.early+f.late <= f.longLived.Load()
 }
 
 // onlyLate reports whether all requests from before the stop have finished.

@@ -99,7 +99,7 @@ func (o *ownership) evictInTime(caller, limit context.Context, evictions []evict
 // acknowledge ends a call of [Keyed.Do], which no longer has its turn. It returns an error if the caller must not rely on the change.
 func (t *keyTable[V]) acknowledge(ctx context.Context, e *keyEntry[V]) error {
 	o := t.ownership
-	if err := o.evictInTime(ctx, o.state().Lasting(), []eviction{t.evictionOf(e)}); err != nil {
+	if err := o.evictInTime(ctx, o.state().CallLimit(), []eviction{t.evictionOf(e)}); err != nil {
 		requestOf(ctx).inDoubt.Store(true)
 		// The cause is only quoted, because it may match ErrNotExecuted.
 		return fmt.Errorf("%w: %w: %s", ErrOutcomeUnknown, errNotSaved, err.Error())

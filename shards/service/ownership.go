@@ -57,7 +57,7 @@ func (o *ownership) admit(ctx context.Context, key string, n nesting) *request {
 	}
 	late, limit := o.stopping.Err() != nil, o.patience
 	if late { // the call may come from a shard that has been saving for longer than the stop grace
-		limit = o.state().Lasting()
+		limit = o.state().CallLimit()
 	}
 	if late && limit.Err() != nil || !o.requests.begin(n, late) {
 		return nil
@@ -108,10 +108,10 @@ func (o *ownership) background(f func(context.Context) error) {
 	o.used.Store(true)
 	r := o.newRequest(o.stopping, "", outermost)
 	r.counted.Store(true)
-	o.requests.lasting.Add(1)
+	o.requests.longLived.Add(1)
 	go func() {
 		defer r.end()
-		defer o.requests.lasting.Add(-1)
+		defer o.requests.longLived.Add(-1)
 		returned := false
 		err := recovering(func() error {
 			err := f(r)
@@ -142,7 +142,7 @@ func (o *ownership) drain() {
 	defer clock.AfterFunc(o.state().Worker().CallGrace(), o.losePatience)()
 	o.evictAfterRequests()
 	if nests := o.dispatch.nests.Load() || o.dispatch.forwarder.home.hasClient(); nests && o.shard.Count() > 0 && o.isMerging() {
-		_ = clock.Sleep(o.state().Lasting(), clock.SystemTimers{}, mergeOverlap)
+		_ = clock.Sleep(o.state().CallLimit(), clock.SystemTimers{}, mergeOverlap)
 	}
 	for {
 		<-o.requests.drain()
@@ -163,7 +163,7 @@ func (o *ownership) isMerging() bool {
 		if route, _, _ := o.dispatch.forwarder.router.Route(key); route.Token != o.shard.Token() {
 			return route.Merging
 		}
-		_ = clock.Sleep(o.state().Lasting(), clock.SystemTimers{}, firstRetry)
+		_ = clock.Sleep(o.state().CallLimit(), clock.SystemTimers{}, firstRetry)
 	}
 	return false
 }

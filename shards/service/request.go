@@ -76,18 +76,18 @@ func (r *request) release() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.counted.Swap(false) {
-		r.ownership.requests.lasting.Add(-min(r.streams.Load(), 1))
+		r.ownership.requests.longLived.Add(-min(r.streams.Load(), 1))
 		r.ownership.requests.end(r.late)
 	}
 }
 
-// addStreams keeps a request in flight among the lasting ones while it has a stream.
+// addStreams keeps a request in flight among the long-lived ones while it has a stream.
 func (r *request) addStreams(n int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	open := r.streams.Add(n)
 	if r.counted.Load() {
-		r.ownership.requests.lasting.Add(min(open, 1) - min(open-n, 1))
+		r.ownership.requests.longLived.Add(min(open, 1) - min(open-n, 1))
 	}
 }
 

@@ -96,7 +96,7 @@ func (o *ownership) persist(attempt func(context.Context) (done bool, err error)
 		return
 	}
 	o.state().Saving(func() {
-		ctx := o.savingContext(o.state().Lasting())
+		ctx := o.savingContext(o.state().CallLimit())
 		defer ctx.finish()
 		defer o.reportSaving()()
 		for delay := firstRetry; o.isIntact(); {

@@ -152,7 +152,7 @@ func (s *Service[T]) handle(parent context.Context, shard *shards.Shard) error {
 	}
 	owned := &Owned[T]{Shard: shard, State: *state, ownership: o}
 	o.owned = owned
-	o.patience, o.losePatience = context.WithCancel(o.state().Lasting()) //nolint:gosec // it ends with the ownership
+	o.patience, o.losePatience = context.WithCancel(o.state().CallLimit()) //nolint:gosec // it ends with the ownership
 	if s.config.Background != nil {
 		o.background(func(ctx context.Context) error { return s.config.Background(ctx, owned) })
 	}

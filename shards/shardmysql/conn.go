@@ -75,7 +75,7 @@ func (c *conn) leaveLater() {
 	c.timer = time.AfterFunc(linger, func() { //nolint:forbidigo // a connection belongs to no worker, and always runs in real time
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if c.tx == nil || c.tx.watch == nil {
+		if c.tx == nil || c.tx.connGuard == nil {
 			ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
 			defer cancel()
 			_ = c.leave(ctx) // the pool discards a closed connection
@@ -106,8 +106,8 @@ func (c *conn) BeginTx(ctx context.Context, options driver.TxOptions) (driver.Tx
 }
 
 func (c *conn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
-	if watch, ok := sqlfence.RoleOf(ctx).(*sqlfence.Watch); ok && c.tx != nil {
-		return driver.RowsAffected(0), c.tx.hold(ctx, watch)
+	if connGuard, ok := sqlfence.RoleOf(ctx).(*sqlfence.ConnGuard); ok && c.tx != nil {
+		return driver.RowsAffected(0), c.tx.hold(ctx, connGuard)
 	}
 	return run(ctx, c, query, func() (driver.Result, error) { return c.driverConn.ExecContext(ctx, query, args) })
 }

@@ -59,7 +59,7 @@ type rows struct {
 }
 
 func (c *conn) watchRows(inner driver.Rows, err error) (driver.Rows, error) {
-	if c.tx == nil || c.tx.watch == nil {
+	if c.tx == nil || c.tx.connGuard == nil {
 		return inner, err
 	}
 	full, err := as[driverRows](inner, err)

@@ -71,15 +71,15 @@ func (tracer) TraceQueryStart(ctx context.Context, conn *pgx.Conn, query pgx.Tra
 		role.Wrapped.Store(true)
 	case sqlfence.Begin: // libraries use that context for other statements too
 		if conn.PgConn().TxStatus() == 'I' && strings.HasPrefix(query.SQL, "begin") && !strings.Contains(query.SQL, ";") {
-			w.attach(sqlfence.LineOf(ctx))
+			w.attach(sqlfence.AborterOf(ctx))
 			if w.cachesStatements(conn) {
 				_, _ = conn.Prepare(ctx, query.SQL, query.SQL) // pgx then uses it for that text, and sends the text after a failure
 			}
 			w.next = postpone
 		}
-	case *sqlfence.Watch:
-		w.attach(sqlfence.LineOf(ctx))
-		w.watch = role
+	case *sqlfence.ConnGuard:
+		w.attach(sqlfence.AborterOf(ctx))
+		w.connGuard = role
 		role.Open.Store(true)
 		if role.ReadOnly {
 			w.next = drop
@@ -105,16 +105,16 @@ func (tracer) TraceQueryEnd(_ context.Context, conn *pgx.Conn, _ pgx.TraceQueryE
 }
 
 // attach lets a call close the connection until its transaction has ended.
-func (w *wire) attach(line *sqlfence.Line) {
-	if w.line == line {
+func (w *wire) attach(aborter *sqlfence.Aborter) {
+	if w.aborter == aborter {
 		return
 	}
-	if w.line != nil {
-		w.line.Attach(nil)
+	if w.aborter != nil {
+		w.aborter.Attach(nil)
 	}
-	w.line = line
-	if line != nil {
-		line.Attach(w.Conn)
+	w.aborter = aborter
+	if aborter != nil {
+		aborter.Attach(w.Conn)
 	}
 }
 

@@ -44,7 +44,7 @@ const (
 	send treatment = iota
 	// postpone acknowledges the statement at once, and sends it in front of the next request.
 	postpone
-	// drop only acknowledges it. A read-only transaction has no hold, and its statement merely delivers the watch.
+	// drop only acknowledges it. A read-only transaction has no hold, and its statement merely delivers the guard.
 	drop
 )
 
@@ -59,11 +59,11 @@ type wire struct {
 
 	// next applies to the statement that pgx is running.
 	next treatment
-	// watch tells shardsql what has become of the current transaction, and line lets it close the connection meanwhile. Both are nil
+	// connGuard tells shardsql what has become of the current transaction, and aborter lets it close the connection meanwhile. Both are nil
 	// outside a fenced transaction.
-	watch *sqlfence.Watch
-	line  *sqlfence.Line
-	mode  pgx.QueryExecMode
+	connGuard *sqlfence.ConnGuard
+	aborter   *sqlfence.Aborter
+	mode      pgx.QueryExecMode
 
 	postponed []byte // messages of the extended protocol, without a Sync
 	count     int    // the statements among them
@@ -84,7 +84,7 @@ func (w *wire) isAwaiting() bool   { return w.responses.awaited > 0 }
 // isTransparent reports whether the wire has nothing to do with the next request, as outside a fenced transaction.
 func (w *wire) isTransparent() bool {
 	isClear := !w.isPostponing() && !w.isAwaiting()
-	return isClear && w.watch == nil && w.next == send
+	return isClear && w.connGuard == nil && w.next == send
 }
 
 func (w *wire) write(r request) error {
@@ -94,12 +94,12 @@ func (w *wire) write(r request) error {
 	if err := w.settle(); err != nil { // a pipeline can write again before it reads
 		return err
 	}
-	endsFence := r.ends && w.watch != nil
+	endsFence := r.ends && w.connGuard != nil
 	// A commit would be skipped too. But it waits for the hold's result, so that a failure shows that it was never sent.
 	canFollow := r.skippable && !r.ends
 	switch {
-	case endsFence && !w.watch.Ending():
-		return w.abort(w.watch.Fail(sqlfence.ErrEndRefused))
+	case endsFence && !w.connGuard.Ending():
+		return w.abort(w.connGuard.Fail(sqlfence.ErrEndRefused))
 	case r.executes && w.next != send:
 		return w.withhold(r)
 	case w.isPostponing() && canFollow:
@@ -110,8 +110,8 @@ func (w *wire) write(r request) error {
 		}
 	}
 	if endsFence {
-		w.watch.Open.Store(false)
-		w.watch = nil
+		w.connGuard.Open.Store(false)
+		w.connGuard = nil
 	}
 	return w.transmit(r.messages)
 }
@@ -124,8 +124,8 @@ func (w *wire) withhold(r request) (err error) {
 	if w.next == drop {
 		return nil
 	}
-	if w.watch != nil {
-		w.watch.Pending.Store(true)
+	if w.connGuard != nil {
+		w.connGuard.Pending.Store(true)
 	}
 	w.count++
 	w.postponed, err = r.appendWithoutSync(w.postponed)
@@ -166,14 +166,14 @@ func (w *wire) settle() error {
 		return nil
 	}
 	err := w.responses.skipAwaited()
-	if _, rejected := errors.AsType[*pgconn.PgError](err); rejected && w.watch != nil {
-		err = w.watch.Fail(err)
+	if _, rejected := errors.AsType[*pgconn.PgError](err); rejected && w.connGuard != nil {
+		err = w.connGuard.Fail(err)
 	}
 	if err != nil {
 		return w.abort(err)
 	}
-	if w.watch != nil {
-		w.watch.Pending.Store(false)
+	if w.connGuard != nil {
+		w.connGuard.Pending.Store(false)
 	}
 	return nil
 }

@@ -86,14 +86,17 @@ func (c *call) between(ctx context.Context, transact func(context.Context) error
 }
 
 func (c *call) run(ctx context.Context, work func() error) error {
-	owner := c.claim.owner.Load()
-	c.supervisor = newSupervisor(ctx, c.shard, owner != nil && owner.Dialect == sqlfence.PostgreSQL)
+	var mode execution = inline{}
+	if owner := c.claim.owner.Load(); owner == nil || owner.Dialect != sqlfence.PostgreSQL {
+		mode = newDetached(&c.claim.runners)
+	}
+	c.supervisor = newSupervisor(ctx, c.shard, mode)
 	defer c.shard.ClearStall(c.supervisor) // only after the outage has taken over, so that the stall has no gap
 	c.beside = worker.InCheckpointAction(ctx)
 	began, futile := c.supervisor.since, ctx.Err() != nil
 	progress := c.shard.ReportedProgress()
 	var called, declined atomic.Bool // work may outlast this function
-	err := c.supervisor.run(&c.claim.runners, func() error {
+	err := c.supervisor.run(func() error {
 		defer func() { called.Store(c.last.called) }()
 		err := work()
 		declined.Store(err != nil && c.declined(err))
@@ -124,7 +127,7 @@ func (c *call) run(ctx context.Context, work func() error) error {
 
 // declined reports whether an error is the function's own decision, in a transaction that the database has served well.
 func (c *call) declined(err error) bool {
-	return c.last.called && c.supervisor.lasting.Err() == nil && !c.last.lostConnection && !errors.Is(err, ErrCommitUnknown) &&
+	return c.last.called && c.supervisor.working.Err() == nil && !c.last.lostConnection && !errors.Is(err, ErrCommitUnknown) &&
 		!c.last.retriable(c.link.dialect(), err) && !c.link.dialect().NeedsRepair(err)
 }
 
@@ -189,9 +192,9 @@ func (c *call) fenced(t transaction) error {
 	guard := owner.Guard(t.Tx, c.mode)
 	err := c.guarded(guard, t)
 	// Once the call has run out of time, the supervisor rolls back, which a connection would blame on the function.
-	if watch, ok := guard.(*sqlfence.Watch); ok && err != nil && c.supervisor.lasting.Err() == nil {
+	if connGuard, ok := guard.(*sqlfence.ConnGuard); ok && err != nil && c.supervisor.working.Err() == nil {
 		var holdFailed bool
-		holdFailed, err = watch.Explain(err)
+		holdFailed, err = connGuard.Explain(err)
 		if holdFailed {
 			c.last = attempt{}
 		}
@@ -216,7 +219,7 @@ func (c *call) guarded(guard sqlfence.Guard, t transaction) error {
 	defer func() { // also if the function panics
 		c.advances.End(committed)
 		if !committing {
-			err := guard.Rollback(&c.supervisor.endless)
+			err := guard.Rollback(&c.supervisor.uncancelable)
 			c.last.lostConnection = err != nil && !errors.Is(err, sql.ErrTxDone)
 		}
 		if c.last.called {
@@ -237,14 +240,14 @@ func (c *call) guarded(guard sqlfence.Guard, t transaction) error {
 	if err != nil {
 		return err
 	}
-	if err := guard.Verify(&c.supervisor.endless); err != nil {
+	if err := guard.Verify(&c.supervisor.uncancelable); err != nil {
 		return err
 	}
 	if err := c.supervisor.beginCommit(); err != nil {
 		return err
 	}
 	committing = true
-	if err := guard.Commit(&c.supervisor.endless); err != nil {
+	if err := guard.Commit(&c.supervisor.uncancelable); err != nil {
 		return err
 	}
 	committed = true

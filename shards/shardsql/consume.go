@@ -59,7 +59,7 @@ func (p *Pool[T]) Consume(
 	if first, _ := loadOrCreate(shard.Claims(), cursorKey(name), func() Events { return events }); first != events {
 		return fmt.Errorf("%w: the cursor %q already follows the column %q of %q; give each table its own name", errCursorMisused, name, first.Column, first.Table)
 	}
-	c := &consumer[T]{pool: p, shard: s, options: options, name: name, listed: "." + name, fn: fn}
+	c := &consumer[T]{pool: p, shard: s, options: options, name: name, suffix: "." + name, fn: fn}
 	c.lookout = newLookout(p.db, shard, name, sqlfence.Events(events), c.onConnection)
 	defer c.lookout.endWait()
 	return p.repeat(ctx, s, options, c.step, idleBackoff(shard, options))

@@ -95,7 +95,7 @@ func (e *partlySentError[E]) Unwrap() error { return e.cause }
 // outlast returns a context that ends a while after ctx, or when the shard has no time left.
 func outlast(ctx context.Context, shard *worker.Shard, by time.Duration) (context.Context, context.CancelFunc) {
 	later, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	stopLimit := context.AfterFunc(shard.Lasting(), cancel)
+	stopLimit := context.AfterFunc(shard.CallLimit(), cancel)
 	stopGrace := context.AfterFunc(ctx, func() {
 		_ = clock.Sleep(later, shard.Worker().Timers, by)
 		cancel()

@@ -140,13 +140,13 @@ func TestAnOverdueCallClosesNoConnectionThatItHasReturned(t *testing.T) {
 		owned, _ := r.own("w", 1)
 		db := r.pool(1)
 		require.NoError(t, r.write(db, owned[0]))
-		var line *sqlfence.Line
+		var aborter *sqlfence.Aborter
 		var before, after int
 		require.NoError(t, shardsql.Do(t.Context(), db, owned[0], func(ctx context.Context, tx *sql.Tx) error {
-			line = sqlfence.LineOf(ctx)
+			aborter = sqlfence.AborterOf(ctx)
 			return tx.QueryRowContext(ctx, "SELECT pg_backend_pid()").Scan(&before)
 		}))
-		line.Cut()
+		aborter.Abort()
 		require.NoError(t, db.QueryRow("SELECT pg_backend_pid()").Scan(&after))
 		require.Equal(t, before, after)
 	})

@@ -132,7 +132,7 @@ func (p *Pool[T]) Every(ctx context.Context, s *shards.Shard, schedule Schedule,
 	}
 	j := &job[T]{Schedule: schedule, fn: fn, database: databaseOf(p.db), watch: newLateWatch(shard, schedule.Name)}
 	defer j.watch.end()
-	j.storedCursor = storedCursor[T]{pool: p, shard: s, options: options, name: jobStored + schedule.Name, listed: jobListed + schedule.Name}
+	j.storedCursor = storedCursor[T]{pool: p, shard: s, options: options, name: jobStored + schedule.Name, suffix: jobListed + schedule.Name}
 	shard.Claims().Store(scheduleKey(schedule.Name), true)
 	return p.repeat(ctx, s, options, j.step, j)
 }

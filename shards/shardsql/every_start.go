@@ -25,7 +25,7 @@ type scheduleKey string
 
 // begin records the start of a schedule that has no position.
 func (j *job[T]) begin(ctx context.Context) (busy bool, err error) {
-	if j.used {
+	if j.isRecorded {
 		if err := j.rows.LostPosition(); err != nil {
 			return false, loseIfRejected((*worker.Shard)(j.shard), err)
 		}
@@ -49,8 +49,8 @@ func (j *job[T]) begin(ctx context.Context) (busy bool, err error) {
 // findFormer returns the furthest schedule that this one seems to replace and would repeat, with its position, or else no name.
 func (j *job[T]) findFormer(ctx context.Context) (former string, reached int64, err error) {
 	shard := (*worker.Shard)(j.shard)
-	earlier := shard.EarlierCursors(j.kind + jobListed)
-	if j.Backfill || j.used || len(earlier) == 0 {
+	earlier := shard.EarlierCursors(j.dialect + jobListed)
+	if j.Backfill || j.isRecorded || len(earlier) == 0 {
 		return "", 0, nil
 	}
 	reached = j.Since.UnixMilli()

@@ -30,7 +30,7 @@ func (l *link) takeShare(waiting, caller context.Context) error {
 		l.share = weight
 		return nil
 	}
-	if nested := caller.Value(sqlfence.LineKey{}) != nil; nested {
+	if nested := caller.Value(sqlfence.AborterKey{}) != nil; nested {
 		return nil
 	}
 	l.release() // a claim has left its connection

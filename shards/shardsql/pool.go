@@ -102,7 +102,7 @@ func (p *Pool[T]) commit(ctx context.Context, c *call, t transaction) error {
 			err = fmt.Errorf("%w: the shard is not claimed; call Claim before you begin the transaction", sqlfence.ErrUnavailable)
 		}
 		if err != nil {
-			_ = t.Rollback(c.supervisor.lasting)
+			_ = t.Rollback(c.supervisor.working)
 			return err
 		}
 		defer c.link.release()

@@ -42,7 +42,7 @@ func (c *call) retry(try func() error) error {
 
 func (c *call) mayHaveIdled(err error) bool {
 	dialect := c.link.dialect()
-	if c.idleTimeout <= 0 || c.last.took < c.idleTimeout || dialect == sqlfence.SQLite || c.supervisor.lasting.Err() != nil {
+	if c.idleTimeout <= 0 || c.last.took < c.idleTimeout || dialect == sqlfence.SQLite || c.supervisor.working.Err() != nil {
 		return false
 	}
 	return c.last.lostConnection || dialect.Classify(err) == sqlfence.Disconnected || errors.Is(err, ErrCommitUnknown)

@@ -50,7 +50,7 @@ func halfOf(db *sql.DB, dialect sqlfence.Dialect) int {
 // take waits until fewer than size turns are held, or its time has come. It returns false if ctx or interrupt ends the wait. The caller
 // must be inside [worker.Shard.BeginLoop], and must call release after true.
 func (t *turn) take(ctx context.Context, shard *worker.Shard, size int, interrupt <-chan struct{}) bool {
-	if nested := ctx.Value(sqlfence.LineKey{}) != nil; nested {
+	if nested := ctx.Value(sqlfence.AborterKey{}) != nil; nested {
 		return true
 	}
 	waiting, grant := context.WithCancel(ctx)

@@ -6,8 +6,6 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"runtime"
-	"runtime/debug"
 	"sync"
 	"time"
 
@@ -19,11 +17,10 @@ import (
 // A call has to return within the stop grace even if the database does not respond, or its handler would count as hung. Contexts do not
 // ensure that: a commit takes none, and the application may send a statement without one.
 //
-// A supervisor therefore ends an overdue call from outside, in callbacks that cost nothing while the call is on time. On PostgreSQL it
-// closes the connection, so the work can run on the caller's goroutine. The other drivers offer no way to do that. There the work has a
-// goroutine of its own, which the caller abandons.
+// A supervisor therefore ends an overdue call from outside, in callbacks that cost nothing while the call is on time. How it does that depends on
+// the driver; see execution.go.
 //
-// Both are safe. Once the time is up, the work can no longer call the function or begin a commit, and the next claim shuts out a commit
+// That is safe. Once the time is up, the work can no longer call the function or begin a commit, and the next claim shuts out a commit
 // that is under way. A function that hangs in the application's own code is never abandoned.
 
 var (
@@ -37,17 +34,15 @@ var (
 type supervisor struct {
 	shard  *worker.Shard
 	caller context.Context
-	// inline means that the work runs on the caller's goroutine.
-	inline bool
-	// waiting ends with the caller's context, and covers everything before the function. lasting is the function's. It ends later, and no
-	// commit begins after it. endless has only the values, because drivers watch a context that can end anew for each statement.
-	waiting, lasting       context.Context
-	endWaiting, endLasting context.CancelFunc
-	endless, limited       callContext
+	mode   execution
+	// waiting ends with the caller's context, and covers everything before the function. working is the function's. It ends later, and no
+	// commit begins after it. uncancelable has only the values, because drivers watch a context that can end anew for each statement.
+	waiting, working       context.Context
+	endWaiting, endWorking context.CancelFunc
+	uncancelable, limited  callContext
 
-	line     sqlfence.Line
-	function sync.WaitGroup    // the application's, while it runs
-	results  chan func() error // nil if inline; see runDetached
+	aborter  sqlfence.Aborter
+	function sync.WaitGroup // the application's, while it runs
 
 	mu        sync.Mutex
 	since     time.Time // when the current wait began
@@ -68,19 +63,19 @@ type supervisor struct {
 	ended                 bool
 }
 
-// callContext has the values of the caller's context, the call's line, and the end of another context.
+// callContext has the values of the caller's context, the call's aborter, and the end of another context.
 //
 //nolint:containedctx // it is a context itself
 type callContext struct {
 	context.Context
 
-	values context.Context
-	line   *sqlfence.Line
+	values  context.Context
+	aborter *sqlfence.Aborter
 }
 
 func (c *callContext) Value(key any) any {
-	if key == (sqlfence.LineKey{}) {
-		return c.line
+	if key == (sqlfence.AborterKey{}) {
+		return c.aborter
 	}
 	if value := c.values.Value(key); value != nil {
 		return value
@@ -88,82 +83,41 @@ func (c *callContext) Value(key any) any {
 	return c.Context.Value(key) // package context finds a parent this way, and would otherwise watch it with a goroutine
 }
 
-func newSupervisor(ctx context.Context, shard *worker.Shard, inline bool) *supervisor {
-	s := &supervisor{shard: shard, caller: ctx, inline: inline, since: clock.Wall()}
-	s.endless = callContext{Context: context.Background(), values: context.WithoutCancel(ctx), line: &s.line}
-	s.limited = s.endless
-	s.limited.Context = shard.Lasting() // the caller's context need not derive from the handler's
+func newSupervisor(ctx context.Context, shard *worker.Shard, mode execution) *supervisor {
+	s := &supervisor{shard: shard, caller: ctx, mode: mode, since: clock.Wall()}
+	s.uncancelable = callContext{Context: context.Background(), values: context.WithoutCancel(ctx), aborter: &s.aborter}
+	s.limited = s.uncancelable
+	s.limited.Context = shard.CallLimit() // the caller's context need not derive from the handler's
 	if deadline, ok := ctx.Deadline(); ok {
-		s.lasting, s.endLasting = context.WithDeadline(&s.limited, deadline)
+		s.working, s.endWorking = context.WithDeadline(&s.limited, deadline)
 	} else {
-		s.lasting, s.endLasting = context.WithCancel(&s.limited)
+		s.working, s.endWorking = context.WithCancel(&s.limited)
 	}
-	s.waiting, s.endWaiting = s.lasting, s.endLasting
+	s.waiting, s.endWaiting = s.working, s.endWorking
 	if ctx.Done() != nil {
-		s.waiting, s.endWaiting = context.WithCancel(s.lasting)
+		s.waiting, s.endWaiting = context.WithCancel(s.working)
 	}
 	return s
 }
 
-func (s *supervisor) run(on *runners, work func() error) error {
+func (s *supervisor) run(work func() error) error {
 	defer s.finish()
 	// Under overload, many calls queue behind a lock of the application. Winding down each in turn would outlast the stop grace.
 	if err := s.limited.Err(); err != nil {
 		return fmt.Errorf("%w: %w", errNoTimeLeft, err)
 	}
-	if !s.inline {
-		s.results = make(chan func() error, 2)
-	}
 	s.reportLater()
-	defer context.AfterFunc(s.lasting, s.windDown)()
+	defer context.AfterFunc(s.working, s.windDown)()
 	if s.caller.Err() != nil {
 		s.beginGrace()
 	} else if s.caller.Done() != nil {
 		defer context.AfterFunc(s.caller, s.beginGrace)()
 	}
-	if !s.inline {
-		return s.runDetached(on, work)
-	}
-	err := recovering(s.shard, work)
-	if _, panicked := err.(*panicError); err == nil || panicked { //nolint:errorlint // recovering returns it unwrapped
-		return err
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return cmp.Or(s.overdue, err)
-}
-
-// runDetached returns the first result, which is that of the work or of windDown. It calls runtime.Goexit if the work has.
-func (s *supervisor) runDetached(on *runners, work func() error) error {
-	on.start(func() {
-		result := func() error {
-			runtime.Goexit()
-			return nil
-		}
-		defer func() { s.results <- result }()
-		err := recovering(s.shard, work)
-		result = func() error { return err }
-	})
-	return (<-s.results)()
-}
-
-// panicError carries a panic to the caller. It counts as a failure before it continues there, since the handler may recover.
-type panicError struct{ value any }
-
-func (p *panicError) Error() string { return fmt.Sprint("panic: ", p.value) }
-
-func recovering(shard *worker.Shard, work func() error) (err error) {
-	defer func() {
-		if value := recover(); value != nil {
-			shard.Log().Error("a function of the handler panicked", "shard", shard.Work().Shard, "panic", value, "stack", string(debug.Stack()))
-			err = &panicError{value}
-		}
-	}()
-	return work()
+	return s.mode.run(s, work)
 }
 
 func (s *supervisor) finish() {
-	s.endLasting()
+	s.endWorking()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.ended = true
@@ -183,14 +137,14 @@ func (s *supervisor) finish() {
 // beginGrace follows the end of the caller's context. A function that is running gets half of the stop grace to commit.
 func (s *supervisor) beginGrace() {
 	if _, bounded := s.caller.Deadline(); bounded && errors.Is(s.caller.Err(), context.DeadlineExceeded) {
-		return // lasting has the same deadline, and should end with that error
+		return // working has the same deadline, and should end with that error
 	}
 	s.endWaiting()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.cancelBegin()
 	if !s.ended {
-		s.stopGrace = clock.AfterFunc(s.shard.Worker().StopGrace/2, s.endLasting)
+		s.stopGrace = clock.AfterFunc(s.shard.Worker().StopGrace/2, s.endWorking)
 	}
 }
 
@@ -201,7 +155,7 @@ func (s *supervisor) cancelBegin() {
 	}
 }
 
-// windDown follows the end of lasting, and gives the work a last moment to end. A rollback that returns shows that the function is not
+// windDown follows the end of working, and gives the work a last moment to end. A rollback that returns shows that the function is not
 // blocked in the driver. Such a function is awaited, because its side effects would otherwise overlap with the successor's.
 func (s *supervisor) windDown() {
 	s.mu.Lock()
@@ -220,30 +174,23 @@ func (s *supervisor) windDown() {
 	}
 	select {
 	case <-interrupted:
-		if s.inline { // native pgx cannot be interrupted, so the function may be waiting for the database after all
-			s.line.Cut()
-			return
-		}
-		s.function.Wait()
-		if s.endsSoon() {
+		if s.mode.awaitFunction(s) {
 			return
 		}
 	default:
 	}
-	err := fmt.Errorf("%w: the database has not responded in time; check it and the network: %w", errDatabaseWait, s.lasting.Err())
+	err := fmt.Errorf("%w: the database has not responded in time; check it and the network: %w", errDatabaseWait, s.working.Err())
 	if committing {
 		err = sqlfence.CommitUnknown(err)
 	}
 	s.mu.Lock()
 	s.overdue = err
 	s.mu.Unlock()
-	s.line.Cut()
-	if !s.inline {
-		s.results <- func() error { return err }
-	}
+	s.aborter.Abort()
+	s.mode.abandon(err)
 }
 
-// endsSoon waits for a moment, of which two fit after Shard.Lasting, and reports whether the call has returned.
+// endsSoon waits for a moment, of which two fit after Shard.CallLimit, and reports whether the call has returned.
 func (s *supervisor) endsSoon() bool {
 	waiting, stop := context.WithCancel(context.Background())
 	defer stop()
@@ -257,10 +204,10 @@ func (s *supervisor) endsSoon() bool {
 // begin begins a transaction. Its context must outlast waiting, because database/sql rolls back as soon as that context ends. It can end
 // only if a blocked driver could not be stopped otherwise, or if the application's own function may wait for its pool.
 func (s *supervisor) begin(owner *sqlfence.Owner, begin beginFunc, conn *sql.Conn) (transaction, error) {
-	var ctx context.Context = &s.endless
+	var ctx context.Context = &s.uncancelable
 	s.mu.Lock()
 	s.beginning = true
-	if !s.inline || conn == nil {
+	if s.mode.cancelsBegin() || conn == nil {
 		ctx, s.endAttempt = context.WithCancel(ctx)
 	}
 	s.mu.Unlock()
@@ -293,7 +240,7 @@ func (s *supervisor) endTransaction() {
 func (s *supervisor) enter(ctx context.Context, record func()) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := cmp.Or(s.shard.Check(), s.lasting.Err(), ctx.Err()); err != nil {
+	if err := cmp.Or(s.shard.Check(), s.working.Err(), ctx.Err()); err != nil {
 		return err
 	}
 	record()
@@ -314,8 +261,8 @@ func (s *supervisor) callFunction(t transaction) error {
 			s.since = clock.Wall()
 		}
 	}()
-	err := t.fn(s.lasting)
-	if ended := s.lasting.Err(); ended != nil && !errors.Is(err, ended) {
+	err := t.fn(s.working)
+	if ended := s.working.Err(); ended != nil && !errors.Is(err, ended) {
 		return errors.Join(ended, err)
 	}
 	return err
@@ -323,7 +270,7 @@ func (s *supervisor) callFunction(t transaction) error {
 
 // beginCommit returns an error if it is too late for a commit.
 func (s *supervisor) beginCommit() error {
-	return s.enter(s.lasting, func() { s.committing = true })
+	return s.enter(s.working, func() { s.committing = true })
 }
 
 func (s *supervisor) retrying(err error) {

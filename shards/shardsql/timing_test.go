@@ -35,8 +35,8 @@ type fakeTx struct {
 func (f fakeTx) RowsAffected() int64 { return 1 }
 
 func (f fakeTx) Exec(ctx context.Context, _ string, _ ...any) (fakeTx, error) {
-	if watch, ok := sqlfence.RoleOf(ctx).(*sqlfence.Watch); ok {
-		watch.Open.Store(true)
+	if connGuard, ok := sqlfence.RoleOf(ctx).(*sqlfence.ConnGuard); ok {
+		connGuard.Open.Store(true)
 	}
 	return f, f.call("exec")
 }
@@ -101,7 +101,7 @@ func inHandlerWith(t *testing.T, config shards.Config, test func(context.Context
 				return s.tx, syscall.ECONNREFUSED
 			}
 			s.tx.closed = make(chan struct{})
-			sqlfence.LineOf(ctx).Attach(s.tx)
+			sqlfence.AborterOf(ctx).Attach(s.tx)
 			return s.tx, s.tx.call("begin")
 		})
 		test(ctx, t, s)

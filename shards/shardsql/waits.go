@@ -37,7 +37,7 @@ func (s *supervisor) report() {
 	detail := "it waits for a connection or for the shard's fence row; check the database, the size of the pool, and whether idle " +
 		"transactions of a paused worker fill a pooler"
 	waited, running := clock.Wall().Sub(s.since), s.running != nil
-	_, bounded := s.lasting.Deadline()
+	_, bounded := s.working.Deadline()
 	switch {
 	case s.retried != nil && waited >= failingAfter:
 		detail = "its transaction is being retried after this error: " + s.retried.Error()

@@ -83,7 +83,7 @@ func (s *Source) Timeline(ctx context.Context, spec dispatcher.SourceSpec) (disp
 		return nil, err
 	}
 	t := &placementTimeline{loc: &loc}
-	t.began.Store(s.moments.now())
+	t.began.Store(s.logicalClock.now())
 	name := SlotName(spec.Cluster, spec.Changefeed)
 	var server serverIdentity
 	err = loc.query(ctx, "identify the server", func(conn *pgconn.PgConn) (err error) {

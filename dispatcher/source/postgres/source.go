@@ -43,7 +43,7 @@ const (
 type Source struct {
 	cfg             Config
 	regroupInterval time.Duration // statusInterval, except in tests
-	moments         moments
+	logicalClock    logicalClock
 
 	mu        sync.Mutex
 	upstreams map[upstreamKey]*upstream

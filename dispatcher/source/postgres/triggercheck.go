@@ -14,10 +14,10 @@ import (
 // server. It could have made that very check itself, had its claim been faster. A result is thus never older than a start, and needs
 // no invalidation. A failure is not shared.
 
-// moments orders events within the process.
-type moments struct{ last atomic.Uint64 }
+// logicalClock orders events within the process.
+type logicalClock struct{ last atomic.Uint64 }
 
-func (m *moments) now() uint64 { return m.last.Add(1) }
+func (m *logicalClock) now() uint64 { return m.last.Add(1) }
 
 // triggerCheck is the latest successful check of a changefeed's event triggers.
 type triggerCheck struct {
@@ -36,7 +36,7 @@ func (s *Source) checkTriggersSince(ctx context.Context, conn *pgconn.PgConn, u 
 	if latest.began > since {
 		return latest.found, nil
 	}
-	began := s.moments.now()
+	began := s.logicalClock.now()
 	latest.began = 0
 	installed, err := readInstallation(ctx, conn)
 	if err != nil {
@@ -56,5 +56,5 @@ func (s *Source) startOf(placement *placementTimeline) uint64 {
 			return began
 		}
 	}
-	return s.moments.now()
+	return s.logicalClock.now()
 }

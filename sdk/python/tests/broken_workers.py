@@ -158,7 +158,7 @@ BUGS = {
     "slow-confirm": ("give up a confirmation", omit("failsafe", "self._abandon(attempts[-1])")),
     "stale-read": ("from memory", always("permit", "now() - self._asked_at < MAX_STALENESS")),
 
-    "barrier": (AT_BARRIER, never("arrival", "meeting.is_open or self.action")),
+    "barrier": (AT_BARRIER, never("arrival", "known.is_open or self.action")),
     "barrier-found": ("has not found", always("barriers", "notice.action == pb.BARRIER_ACTION_ARRIVE")),
     "barrier-store": ("whose commit the store lacks", never("barriers", "self.is_uncommitted")),
     "gate-nested": ("callback transacted", ("gate", "self.is_closed and not self.has_caller()", "self.is_closed")),
@@ -167,7 +167,7 @@ BUGS = {
     "barrier-held": (AT_BARRIER, never("runner", "self._participant.hold()")),
     "barrier-cancel": ('instead of "canceled"', never("barriers", "order.action == pb.BARRIER_ACTION_CANCEL")),
     "barrier-answer": ("callback arrived", omit("incarnation", "self._barriers.on_answer(message.barrier_answer)")),
-    "barrier-stop": (AT_BARRIER, omit("arrival", "self._leave(meeting)")),
+    "barrier-stop": (AT_BARRIER, omit("arrival", "self._leave(known)")),
     "watermark": ("lowest number", ("placements", "min(members", "max(members")),
 
     "route": ('address "first"', ("keys", '"big"', '"little"')),

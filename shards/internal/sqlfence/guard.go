@@ -96,7 +96,7 @@ func (o *Owner) Guard(tx Tx, mode Mode) Guard {
 		std, _ := tx.(StdTx)
 		return &sqliteGuard{Tx: tx, owner: o, conn: std.Conn}
 	default:
-		return &Watch{Mode: mode, owner: o, tx: tx}
+		return &ConnGuard{Mode: mode, owner: o, tx: tx}
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-var errSlotTaken = fmt.Errorf("%w: another session has the named lock", ErrNotHeld)
+var errSlotTaken = fmt.Errorf("%g: another session has the named lock", ErrNotHeld)
 
 var errLosesXA = unsupportedError{"MariaDB with a binary log can take back a committed XA transaction when it crashes; remove the option " +
 	"shardsql.XA(), and replace each CALL with the procedure's statements or with a stored function"}
@@ -73,37 +73,37 @@ func (s store) readLockNames(ctx context.Context) error {
 func (s *MySQLSession) entered() bool { return s.slot.owner != nil }
 
 // Hold fences a transaction. It also begins that with the options, unless they are nil.
-func (s *MySQLSession) Hold(ctx context.Context, w *Watch, begin *driver.TxOptions) error {
-	if s.entered() && s.idle == w.idle {
-		if err := s.holdAgain(ctx, w, begin); !errors.Is(err, errSlotTaken) {
+func (s *MySQLSession) Hold(ctx context.Context, g *ConnGuard, begin *driver.TxOptions) error {
+	if s.entered() && s.idle == g.idle {
+		if err := s.holdAgain(ctx, g, begin); !errors.Is(err, errSlotTaken) {
 			return err
 		}
 	}
 	if s.xid != "" { // that hold has begun it, and the leave cannot end it
-		if err := s.End(ctx, w, false); err != nil {
+		if err := s.End(ctx, g, false); err != nil {
 			return err
 		}
 	}
 	if err := s.Leave(ctx); err != nil {
 		return err
 	}
-	s.slot, s.idle = heldSlot{w.owner, w.owner.Slots.take()}, w.idle
-	enter := w.owner.expand(mysqlEnterSession, values{"lock": MySQL.literal(s.slot.lock()), "idle": mysqlTimeout(w.idle)})
+	s.slot, s.idle = heldSlot{g.owner, g.owner.Slots.take()}, g.idle
+	enter := g.owner.expand(mysqlEnterSession, values{"lock": MySQL.literal(s.slot.lock()), "idle": mysqlTimeout(g.idle)})
 	if begin != nil {
 		enter += mysqlEndOpenTransaction
 	}
 	if err := s.exec(ctx, enter); err != nil {
 		return err
 	}
-	return s.lockRow(ctx, w, begin, func() (driver.Rows, error) {
-		return s.Conn.QueryContext(ctx, w.owner.expandOnce(mysqlHoldInSession, ""), nil)
+	return s.lockRow(ctx, g, begin, func() (driver.Rows, error) {
+		return s.Conn.QueryContext(ctx, g.owner.expandOnce(mysqlHoldInSession, ""), nil)
 	})
 }
 
 // holdAgain does not wait for the named lock. It already has the row by then, for which the lock's holder may be waiting, and the server
 // detects no deadlock between those kinds of lock. It releases even the same lock, so that a waiting session gets its turn.
-func (s *MySQLSession) holdAgain(ctx context.Context, w *Watch, begin *driver.TxOptions) error {
-	owner := w.owner
+func (s *MySQLSession) holdAgain(ctx context.Context, g *ConnGuard, begin *driver.TxOptions) error {
+	owner := g.owner
 	if s.again == nil {
 		prepared, err := s.Conn.PrepareContext(ctx, owner.expand(mysqlHoldAgain, nil))
 		if err != nil {
@@ -123,7 +123,7 @@ func (s *MySQLSession) holdAgain(ctx context.Context, w *Watch, begin *driver.Tx
 		{Value: hex.EncodeToString([]byte(owner.Cluster))},
 		{Value: int64(owner.Token)},
 	}
-	return s.lockRow(ctx, w, begin, func() (driver.Rows, error) { return s.again.QueryContext(ctx, arguments) })
+	return s.lockRow(ctx, g, begin, func() (driver.Rows, error) { return s.again.QueryContext(ctx, arguments) })
 }
 
 // CheckXA refuses MariaDB with a binary log. That prepares even a one-phase commit in InnoDB, under another id than it writes to the
@@ -148,7 +148,7 @@ func (s *MySQLSession) CheckXA(ctx context.Context) error {
 }
 
 // Begin sets the options of the next transaction, and starts that if it is an XA transaction. Any other starts with its first query.
-func (s *MySQLSession) Begin(ctx context.Context, w *Watch, options driver.TxOptions) error {
+func (s *MySQLSession) Begin(ctx context.Context, g *ConnGuard, options driver.TxOptions) error {
 	var traits []string
 	if level := sql.IsolationLevel(options.Isolation); level != sql.LevelDefault {
 		traits = append(traits, "ISOLATION LEVEL "+level.String())
@@ -161,16 +161,16 @@ func (s *MySQLSession) Begin(ctx context.Context, w *Watch, options driver.TxOpt
 			return err
 		}
 	}
-	if !w.XA {
+	if !g.XA {
 		return nil
 	}
 	s.xid = "'weir-" + rand.Text() + "'" // all clients of a server share one space of ids
 	return s.execXA(ctx, mysqlStartXA)
 }
 
-func (s *MySQLSession) lockRow(ctx context.Context, w *Watch, begin *driver.TxOptions, hold func() (driver.Rows, error)) error {
+func (s *MySQLSession) lockRow(ctx context.Context, g *ConnGuard, begin *driver.TxOptions, hold func() (driver.Rows, error)) error {
 	if begin != nil {
-		if err := s.Begin(ctx, w, *begin); err != nil {
+		if err := s.Begin(ctx, g, *begin); err != nil {
 			return err
 		}
 	}
@@ -213,7 +213,7 @@ func (s *MySQLSession) Forget() {
 }
 
 // End commits or rolls back, whatever the session's completion_type.
-func (s *MySQLSession) End(ctx context.Context, w *Watch, commit bool) error {
+func (s *MySQLSession) End(ctx context.Context, g *ConnGuard, commit bool) error {
 	switch {
 	case s.xid == "" && commit:
 		return s.exec(ctx, mysqlCommit)
@@ -227,7 +227,7 @@ func (s *MySQLSession) End(ctx context.Context, w *Watch, commit bool) error {
 		return s.execXA(ctx, mysqlCommitXA)
 	}
 	if commit {
-		_ = w.Fail(fmt.Errorf("%w: %w", ErrRolledBack, err))
+		_ = g.Fail(fmt.Errorf("%g: %g", ErrRolledBack, err))
 	}
 	return s.execXA(ctx, mysqlRollbackXA)
 }

@@ -106,19 +106,19 @@ const (
 // arrival is a shard's part in barriers.
 type arrival struct {
 	barriers *barriers
-	heldAt   *meeting
+	heldAt   *knownBarrier
 	turn     chan struct{} // has a capacity of one, and is full during a call of Arrive
 	asked    chan string   // see Shard.Barriers
 	gate     writeGate
 	by       atomic.Int32
 	// handedOver is the latest checkpoint at which the shard has arrived.
-	handedOver atomic.Pointer[meeting]
+	handedOver atomic.Pointer[knownBarrier]
 	beside     besideActions
 
 	// offered is the barrier whose name was last put into asked. received has the checkpoints whose names the handler has taken from
 	// there, and at which it has yet to arrive. Only that tells a checkpoint from a marker of the same name. The incarnation's lock
 	// guards both.
-	offered  *meeting
+	offered  *knownBarrier
 	received []string
 }
 
@@ -141,7 +141,7 @@ func (s *Shard) Barriers() <-chan string {
 }
 
 // offer brings the channel of Barriers up to date. The incarnation's lock must be held.
-func (s *Shard) offer(m *meeting) {
+func (s *Shard) offer(m *knownBarrier) {
 	if s.arrival.by.Load() != arrivedByHandler {
 		return
 	}
@@ -191,7 +191,7 @@ func (s *Shard) arriveAtCheckpoint(ctx context.Context, name string, value Value
 }
 
 // isAskedBy reports whether the shard should arrive at its next clean point.
-func (s *Shard) isAskedBy(m *meeting) bool {
+func (s *Shard) isAskedBy(m *knownBarrier) bool {
 	return m.asks(s.placement.Pair.Dispatcher) && s.arrival.handedOver.Load() != m
 }
 
@@ -366,7 +366,7 @@ func resultOf(name string, canceled bool) error {
 }
 
 // handOver arrives at a checkpoint. A cancellation is no error, because the shard continues either way.
-func (s *Shard) handOver(ctx context.Context, m *meeting, valueOf ValueFunc) error {
+func (s *Shard) handOver(ctx context.Context, m *knownBarrier, valueOf ValueFunc) error {
 	if !s.isAskedBy(m) {
 		return nil
 	}
@@ -380,7 +380,7 @@ func (s *Shard) handOver(ctx context.Context, m *meeting, valueOf ValueFunc) err
 }
 
 // meet arrives at a barrier, and waits for its end unless it is a checkpoint.
-func (s *Shard) meet(ctx context.Context, m *meeting, valueOf ValueFunc) error {
+func (s *Shard) meet(ctx context.Context, m *knownBarrier, valueOf ValueFunc) error {
 	if m.Checkpoint {
 		return s.handOver(ctx, m, valueOf)
 	}
@@ -409,7 +409,7 @@ func (s *Shard) meet(ctx context.Context, m *meeting, valueOf ValueFunc) error {
 }
 
 // comeToRest closes the write gate, and returns the shard's value.
-func (s *Shard) comeToRest(ctx context.Context, m *meeting, valueOf ValueFunc) (value string, err error) {
+func (s *Shard) comeToRest(ctx context.Context, m *knownBarrier, valueOf ValueFunc) (value string, err error) {
 	select {
 	case <-s.arrival.gate.close():
 	case <-m.ended: // a transaction may be waiting for a shard that the barrier has stopped
@@ -429,7 +429,7 @@ func (s *Shard) comeToRest(ctx context.Context, m *meeting, valueOf ValueFunc) (
 	return value, errors.Join(err, s.checkValue(value), ctx.Err())
 }
 
-func (s *Shard) leaveBarrier(m *meeting) {
+func (s *Shard) leaveBarrier(m *knownBarrier) {
 	if s.handler.Err() != nil {
 		_ = s.Lose(reasonLeftBarrier, "the shard was stopped at a barrier, so it must write nothing more")
 		return
@@ -439,7 +439,7 @@ func (s *Shard) leaveBarrier(m *meeting) {
 
 // act repeats the action until it succeeds, or the shard is stopped. Another shard would run the same code, so passing it on would
 // not help, and the stall says what is wrong.
-func (s *Shard) act(ctx context.Context, m *meeting, order *fsm.BarrierOrder) {
+func (s *Shard) act(ctx context.Context, m *knownBarrier, order *fsm.BarrierOrder) {
 	defer s.ClearStall(m)
 	since := s.worker.Node.Elapsed()
 	for delay := 100 * time.Millisecond; s.Check() == nil; delay = min(2*delay, maxActionDelay) {
@@ -473,7 +473,7 @@ func (s *Shard) awaitBriefly(done <-chan struct{}) {
 	}
 }
 
-func (s *Shard) callAction(ctx context.Context, m *meeting, action *Action) (err error) {
+func (s *Shard) callAction(ctx context.Context, m *knownBarrier, action *Action) (err error) {
 	defer func() {
 		if value := recover(); value != nil {
 			err = fmt.Errorf("panic: %v", value)

@@ -32,8 +32,8 @@ const (
 	maxFinds = 8
 )
 
-// meeting is one barrier, as far as the incarnation knows it.
-type meeting struct {
+// knownBarrier is one barrier, as far as the incarnation knows it.
+type knownBarrier struct {
 	fsm.BarrierNotice
 
 	superseded chan struct{} // closed when a later barrier is known
@@ -74,8 +74,8 @@ type search struct {
 
 // sentReport remembers what the answers to one report are about.
 type sentReport struct {
-	meeting *meeting
-	report  fsm.BarrierReport
+	knownBarrier *knownBarrier
+	report       fsm.BarrierReport
 }
 
 // barriers is guarded by the incarnation's lock, except for newest.
@@ -83,8 +83,8 @@ type barriers struct {
 	inc  *noderuntime.Incarnation
 	node *noderuntime.Node
 
-	newest   atomic.Pointer[meeting]
-	awaited  map[*meeting]bool
+	newest   atomic.Pointer[knownBarrier]
+	awaited  map[*knownBarrier]bool
 	searches map[string]*search
 	shards   map[session.Pair]*Shard
 	// requested names the latest barriers that are neither checkpoints nor from a stream. A handler may arrive after one has ended.
@@ -97,15 +97,15 @@ type barriers struct {
 }
 
 func newBarriers(node *noderuntime.Node, inc *noderuntime.Incarnation) *barriers {
-	b := &barriers{inc: inc, node: node, awaited: map[*meeting]bool{}, searches: map[string]*search{}, shards: map[session.Pair]*Shard{}}
-	none := newMeeting(fsm.BarrierNotice{}, nil)
+	b := &barriers{inc: inc, node: node, awaited: map[*knownBarrier]bool{}, searches: map[string]*search{}, shards: map[session.Pair]*Shard{}}
+	none := newKnownBarrier(fsm.BarrierNotice{}, nil)
 	close(none.ended)
 	b.newest.Store(none)
 	return b
 }
 
-func newMeeting(n fsm.BarrierNotice, late []fsm.Pair) *meeting {
-	m := &meeting{
+func newKnownBarrier(n fsm.BarrierNotice, late []fsm.Pair) *knownBarrier {
+	m := &knownBarrier{
 		BarrierNotice: n, late: late, waiters: map[session.Pair]*waiter{},
 		superseded: make(chan struct{}), ended: make(chan struct{}), widened: make(chan struct{}),
 	}
@@ -116,7 +116,7 @@ func newMeeting(n fsm.BarrierNotice, late []fsm.Pair) *meeting {
 }
 
 // widen reports whether it has changed anything.
-func (m *meeting) widen() bool {
+func (m *knownBarrier) widen() bool {
 	wasNarrow := !isClosed(m.widened)
 	if wasNarrow {
 		close(m.widened)
@@ -125,32 +125,32 @@ func (m *meeting) widen() bool {
 }
 
 // nextChange returns a channel that is closed when a shard that is not asked may be. Call it before asks.
-func (m *meeting) nextChange() <-chan struct{} {
+func (m *knownBarrier) nextChange() <-chan struct{} {
 	if isClosed(m.widened) {
 		return m.superseded
 	}
 	return m.widened
 }
 
-func (m *meeting) isOpen() bool { return !isClosed(m.ended) }
+func (m *knownBarrier) isOpen() bool { return !isClosed(m.ended) }
 
-func (m *meeting) hasNothingToReport() bool { return len(m.waiters) == 0 && m.written == nil }
+func (m *knownBarrier) hasNothingToReport() bool { return len(m.waiters) == 0 && m.written == nil }
 
 // forgetWritten keeps the report of a later permission, which another shard of the worker may have got meanwhile.
-func (m *meeting) forgetWritten(permission uint64) {
+func (m *knownBarrier) forgetWritten(permission uint64) {
 	if m.written != nil && m.written.Permission == permission {
 		m.written = nil
 	}
 }
 
 // asks reports whether a shard should arrive at its next clean point.
-func (m *meeting) asks(shard fsm.DispatcherID) bool {
+func (m *knownBarrier) asks(shard fsm.DispatcherID) bool {
 	isIncluded := isClosed(m.widened) || slices.Contains(m.late, fsm.Pair{Dispatcher: shard})
 	return m.Action == fsm.ActionArrive && m.isOpen() && isIncluded
 }
 
-// learn returns the meeting that an order is about, or nil if a later one is known. Orders never go back, so that is only a precaution.
-func (b *barriers) learn(n fsm.BarrierNotice, late []fsm.Pair) *meeting {
+// learn returns the barrier that an order is about, or nil if a later one is known. Orders never go back, so that is only a precaution.
+func (b *barriers) learn(n fsm.BarrierNotice, late []fsm.Pair) *knownBarrier {
 	old := b.newest.Load()
 	switch order := cmp.Or(cmp.Compare(n.Key.Changefeed, old.Key.Changefeed), n.Key.At.Compare(old.Key.At)); {
 	case order == 0:
@@ -161,7 +161,7 @@ func (b *barriers) learn(n fsm.BarrierNotice, late []fsm.Pair) *meeting {
 	case order < 0:
 		return nil
 	}
-	m := newMeeting(n, late)
+	m := newKnownBarrier(n, late)
 	if n.Action == fsm.ActionArrive && !n.Checkpoint {
 		b.requested = append(b.requested[max(len(b.requested)-fsm.KeptGroupBarriers, 0):], n.Name)
 	}
@@ -173,7 +173,7 @@ func (b *barriers) learn(n fsm.BarrierNotice, late []fsm.Pair) *meeting {
 	return m
 }
 
-func (b *barriers) offer(m *meeting) {
+func (b *barriers) offer(m *knownBarrier) {
 	for _, s := range b.shards {
 		s.offer(m)
 	}
@@ -187,7 +187,7 @@ func (b *barriers) wasRequested(name string) bool {
 }
 
 // join is called for each new placement. It returns the barrier at which the shard must be held, if any.
-func (b *barriers) join(s *Shard) *meeting {
+func (b *barriers) join(s *Shard) *knownBarrier {
 	b.shards[s.placement.Pair] = s
 	notice := s.Work().Barrier
 	if notice.Action == 0 {
@@ -220,7 +220,7 @@ func (b *barriers) obey(o *fsm.BarrierOrder) {
 	}
 }
 
-func (b *barriers) end(m *meeting, canceled bool) {
+func (b *barriers) end(m *knownBarrier, canceled bool) {
 	if !m.isOpen() {
 		return
 	}
@@ -237,14 +237,14 @@ func (b *barriers) end(m *meeting, canceled bool) {
 }
 
 // noteDelayed asks for the next turn for a barrier in the stream. It takes the incarnation's lock.
-func (b *barriers) noteDelayed(m *meeting, name string) {
+func (b *barriers) noteDelayed(m *knownBarrier, name string) {
 	b.inc.Lock()
 	defer b.inc.Unlock()
 	m.delayed = name
 }
 
 // addWaiter takes the incarnation's lock.
-func (b *barriers) addWaiter(m *meeting, s *Shard, value string) *waiter {
+func (b *barriers) addWaiter(m *knownBarrier, s *Shard, value string) *waiter {
 	w := &waiter{value: value, serverRuns: s.serverRuns.joined(), orders: make(chan *fsm.BarrierOrder, 1)}
 	b.inc.Lock()
 	defer b.inc.Unlock()
@@ -265,7 +265,7 @@ func (b *barriers) addWaiter(m *meeting, s *Shard, value string) *waiter {
 }
 
 // hurry makes the report due if there is nothing to wait for.
-func (b *barriers) hurry(m *meeting) bool {
+func (b *barriers) hurry(m *knownBarrier) bool {
 	complete := m.uncounted > 0 && len(m.waiters) >= len(b.shards)
 	isLate := m.uncounted > 0 && !isClosed(m.widened)
 	if complete || isLate || isClosed(m.superseded) {
@@ -290,7 +290,7 @@ func (b *barriers) leave(pair session.Pair) {
 }
 
 // reportWritten takes the incarnation's lock.
-func (b *barriers) reportWritten(m *meeting, o *fsm.BarrierOrder, action *Action) {
+func (b *barriers) reportWritten(m *knownBarrier, o *fsm.BarrierOrder, action *Action) {
 	what := fsm.BarrierReportWritten
 	switch hasNamesake := action.HasNamesake.Load(); {
 	case action.StoreRestarted.Load():
@@ -380,7 +380,7 @@ func (b *barriers) due(longest time.Duration) (message *session.BarrierReport, w
 }
 
 // report returns the outcome of the action, or else the new arrivals. If there are none, it repeats one, only to get a response.
-func (m *meeting) report() fsm.BarrierReport {
+func (m *knownBarrier) report() fsm.BarrierReport {
 	if m.written != nil {
 		return *m.written
 	}
@@ -398,7 +398,7 @@ func (m *meeting) report() fsm.BarrierReport {
 	return r
 }
 
-func (s *search) report(name string, newest *meeting) fsm.BarrierReport {
+func (s *search) report(name string, newest *knownBarrier) fsm.BarrierReport {
 	r := fsm.BarrierReport{What: fsm.BarrierReportFound, Name: name}
 	if s.isUncommitted {
 		r.Key = newest.Key
@@ -436,7 +436,7 @@ func (b *barriers) receive(a *session.BarrierAnswer) {
 			b.handleAnswer(sent, pair, answers[j])
 		}
 		answers = answers[len(sent.report.Pairs):]
-		if m := sent.meeting; m != nil && isFull(&sent.report) {
+		if m := sent.knownBarrier; m != nil && isFull(&sent.report) {
 			m.reportAt = 0
 		}
 	}
@@ -445,7 +445,7 @@ func (b *barriers) receive(a *session.BarrierAnswer) {
 }
 
 func (b *barriers) handleAnswer(sent *sentReport, pair session.Pair, answer fsm.Reason) {
-	m, hasEnded := sent.meeting, answer == fsm.BarrierPass || answer == fsm.BarrierCanceled
+	m, hasEnded := sent.knownBarrier, answer == fsm.BarrierPass || answer == fsm.BarrierCanceled
 	switch {
 	case m == nil:
 		if found := b.searches[sent.report.Name]; found != nil && (hasEnded || answer == fsm.BarrierUnwritten) {

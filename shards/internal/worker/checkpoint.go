@@ -18,7 +18,7 @@ type besideActions struct {
 }
 
 // actBeside starts the action of a checkpoint. The incarnation's lock must be held, and the shard must have been reported as running.
-func (s *Shard) actBeside(m *meeting, order *fsm.BarrierOrder) {
+func (s *Shard) actBeside(m *knownBarrier, order *fsm.BarrierOrder) {
 	if s.arrival.beside.isClosed || !s.ready.Load() {
 		return
 	}

@@ -18,21 +18,21 @@ import (
 
 // grace is the part of a shard's stop grace that [Shard.Saving] changes.
 type grace struct {
-	lasting atomic.Pointer[context.Context] // see Shard.Lasting
+	callLimit atomic.Pointer[context.Context] // see Shard.CallLimit
 
 	mu     sync.Mutex
 	saving bool
 	endsAt time.Time // zero unless the grace has begun again
 }
 
-// Lasting returns the limit for a call that begins now. The call must give up when that ends, whatever its own context, so that a
+// CallLimit returns the limit for a call that begins now. The call must give up when that ends, whatever its own context, so that a
 // canceled handler can still return in time. It ends when the ownership is lost, or when only a fifth of the stop grace is left.
-func (s *Shard) Lasting() context.Context { return *s.grace.lasting.Load() }
+func (s *Shard) CallLimit() context.Context { return *s.grace.callLimit.Load() }
 
 // beginLasting gives later calls a new limit. Those that are under way keep theirs.
 func (s *Shard) beginLasting() (end context.CancelFunc) {
-	lasting, end := context.WithCancel(s.owned)
-	s.grace.lasting.Store(&lasting)
+	callLimit, end := context.WithCancel(s.owned)
+	s.grace.callLimit.Store(&callLimit)
 	return end
 }
 

@@ -28,7 +28,7 @@ type stall struct {
 func (s *Shard) SetStall(source any, reason, detail string, since time.Duration) {
 	detail = strings.ToValidUTF8(detail[:min(len(detail), maxStallDetail)], "")
 	next := stall{reason: reason, detail: detail, since: since}
-	if m, ok := source.(*meeting); ok && m.Checkpoint {
+	if m, ok := source.(*knownBarrier); ok && m.Checkpoint {
 		next.rank = 1
 	}
 	switch previous := s.stalls.swap(source, next); {

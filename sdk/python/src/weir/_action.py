@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Any
 
 from weir._arrival import Arrival, Barrier, Record, at_barrier, in_checkpoint
-from weir._barriers import Meeting, pair_of
+from weir._barriers import KnownBarrier, pair_of
 from weir._calls import Call, Caller, is_async
 from weir._errors import WeirError
 from weir._lease import now
@@ -41,7 +41,7 @@ class Action:
         self._shard = shard
         self._ownership = ownership_of(shard)
         self._participant = participant_of(shard)
-        self._meeting: Meeting | None = None  # until its action has succeeded
+        self._known: KnownBarrier | None = None  # until its action has succeeded
         self._order = BarrierOrder()
         self._record = Record(0)
         self._is_cancelled = False
@@ -55,7 +55,7 @@ class Action:
         self._is_cancelled = True
 
     def is_pending(self) -> bool:
-        return self.call is not None or self._meeting is not None
+        return self.call is not None or self._known is not None
 
     def advance(self) -> None:
         if self.call:
@@ -64,14 +64,14 @@ class Action:
                 return
             self._finish(self.call)
         self._follow(self._subject())
-        if self._meeting and self._function and now() >= self._retry_at and self._may_run():
-            self._start(self._function, self._meeting)
+        if self._known and self._function and now() >= self._retry_at and self._may_run():
+            self._start(self._function, self._known)
 
     def _stall_source(self) -> object:
         return self
 
-    def _subject(self) -> Meeting | None:
-        return self._participant.meeting
+    def _subject(self) -> KnownBarrier | None:
+        return self._participant.waits_at
 
     def _publish(self, barrier: Barrier | None) -> None:
         """Tells `once` and the shard's waits which attempt is running."""
@@ -80,19 +80,19 @@ class Action:
     def _may_run(self) -> bool:
         return not (self._is_cancelled or self._shard.stopping.is_set() or self._ownership.loss())
 
-    def _follow(self, meeting: Meeting | None) -> None:
-        order = meeting.write if meeting and meeting.is_open else None
+    def _follow(self, known: KnownBarrier | None) -> None:
+        order = known.write if known and known.is_open else None
         if order is None or pair_of(order.pairs[0]) != self._participant.pair:
-            if self._meeting:
-                self._meeting = None
+            if self._known:
+                self._known = None
                 self._ownership.clear_stall(self._stall_source())
         elif order is not self._order:
-            self._meeting, self._order = meeting, order
+            self._known, self._order = known, order
             self._since, self._retry_at, self._delay = now(), 0.0, MIN_DELAY
 
-    def _start(self, function: Callable[[Shard, Barrier], Any], meeting: Meeting) -> None:
-        order, name = self._order, meeting.name
-        committed = self._ownership.tenure.barrier_committed if meeting.is_in_stream else None
+    def _start(self, function: Callable[[Shard, Barrier], Any], known: KnownBarrier) -> None:
+        order, name = self._order, known.name
+        committed = self._ownership.tenure.barrier_committed if known.is_in_stream else None
         arrived = [a.token for a in order.arrivals]
         # The barrier's number begins again in a new or restored group. Tokens never do.
         self._record = Record((max(arrived, default=0) + order.key.at.ts * 1_000_003) % 2**63)
@@ -138,16 +138,16 @@ class Action:
         self.call = None
         self._publish(None)
         self._participant.signal.notify()
-        meeting = self._meeting
+        known = self._known
         record = self._record
-        if meeting and (record.store_restarted or (self._has_succeeded and call.error is None)):
-            self._participant.barriers.report_written(meeting, self._order, record.has_namesake, record.store_restarted)
-            self._meeting = None
+        if known and (record.store_restarted or (self._has_succeeded and call.error is None)):
+            self._participant.barriers.report_written(known, self._order, record.has_namesake, record.store_restarted)
+            self._known = None
             self._ownership.clear_stall(self._stall_source())
-        elif meeting and self._may_run():
-            log.warning("the action of barrier %r has failed, and is repeated until it succeeds", meeting.name,
+        elif known and self._may_run():
+            log.warning("the action of barrier %r has failed, and is repeated until it succeeds", known.name,
                         exc_info=call.error)
-            detail = f"the action of barrier {meeting.name!r} fails: {call.detail}"
+            detail = f"the action of barrier {known.name!r} fails: {call.detail}"
             self._ownership.set_stall(self._stall_source(), "BARRIER_ACTION_FAILED", detail, self._since)
             self._retry_at = now() + self._delay
             self._delay = min(2 * self._delay, MAX_DELAY)
@@ -157,8 +157,8 @@ class CheckpointAction(Action):
     """Any running shard can get it. A stale attempt is fenced by its token, so nothing waits for one to return."""
 
     def advance(self) -> None:
-        meeting = self._meeting
-        if self.call and meeting and not (meeting.is_open and meeting is self._subject()):
+        known = self._known
+        if self.call and known and not (known.is_open and known is self._subject()):
             self.call.cancel_task()
             self.call = None
             self._publish(None)
@@ -167,9 +167,9 @@ class CheckpointAction(Action):
     def _stall_source(self) -> object:
         return CHECKPOINT_ACTION
 
-    def _subject(self) -> Meeting | None:
-        meeting = self._participant.barriers.newest
-        return meeting if meeting.is_checkpoint else None
+    def _subject(self) -> KnownBarrier | None:
+        known = self._participant.barriers.newest
+        return known if known.is_checkpoint else None
 
     def _publish(self, barrier: Barrier | None) -> None:
         self._participant.checkpoint_action = barrier

@@ -20,7 +20,7 @@ from contextvars import ContextVar
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from weir._barriers import KEPT_NAMES, Barriers, Meeting, Pair
+from weir._barriers import KEPT_NAMES, Barriers, KnownBarrier, Pair
 from weir._errors import BarrierCanceled, WeirError
 from weir._gate import WriteGate, Writer
 from weir._lease import now
@@ -135,17 +135,17 @@ class Participant:
         self.gate = WriteGate(self.signal.notify)
         self.barriers = Barriers(False, lambda: None)  # until `join`
         self.pair: Pair = (0, 0)
-        self.meeting: Meeting | None = None  # at which it has arrived
+        self.waits_at: KnownBarrier | None = None  # at which it has arrived
         self.action: Barrier | None = None  # of the attempt that is running
         self.checkpoint_action: Barrier | None = None  # the same for a checkpoint, for which the shard does not wait
-        self._handed_over: Meeting | None = None  # the latest checkpoint at which it has arrived
+        self._handed_over: KnownBarrier | None = None  # the latest checkpoint at which it has arrived
         # The checkpoints that `requested` has named, and at which the shard has yet to arrive. Only that tells a
         # checkpoint from a marker of the same name.
         self._received: tuple[str, ...] = ()
         self.server_runs: set[str] = set()  # at which it has claimed; see _sql/server_run.py
         self.is_waiting = False  # for others, which suspends the progress deadline
         self._waited: tuple[float | None, float] = (None, 0.0)  # the time of a progress, and the waits since
-        self._held_at: Meeting | None = None
+        self._held_at: KnownBarrier | None = None
         self._ownership = ownership
         self._stopping = stopping
         self._turn = threading.Lock()  # held during an arrival
@@ -158,17 +158,17 @@ class Participant:
 
     def hold(self) -> bool:
         """Keeps a shard that has started during an action from working. Only the worker's loop calls it."""
-        meeting = self._held_at
-        if meeting is None:
+        known = self._held_at
+        if known is None:
             return False
-        if not meeting.is_open and not self.action:
-            self._held_at = self.meeting = None
+        if not known.is_open and not self.action:
+            self._held_at = self.waits_at = None
             self.gate.open()
             return False
-        if not self.meeting:
+        if not self.waits_at:
             self.gate.close()
-            self.meeting = meeting
-            self.barriers.arrive(meeting, self.pair, "")
+            self.waits_at = known
+            self.barriers.arrive(known, self.pair, "")
         return True
 
     def waited_since(self, progressed_at: float | None) -> float:
@@ -194,18 +194,18 @@ class Participant:
             raise RuntimeError("the handler asks for requested barriers, and also calls poll or consume, which arrive "
                                "by themselves; pass arrive=False to those, so that only the handler decides")
 
-    def is_asked_by(self, meeting: Meeting) -> bool:
+    def is_asked_by(self, known: KnownBarrier) -> bool:
         """Reports whether the shard should arrive at its next clean point."""
-        return meeting.asks(self.pair) and self._handed_over is not meeting
+        return known.asks(self.pair) and self._handed_over is not known
 
     def requested(self) -> str | None:
         self.decide_by(BY_HANDLER)
-        meeting = self.barriers.newest
-        if not self.is_asked_by(meeting) or self.meeting is meeting:
+        known = self.barriers.newest
+        if not self.is_asked_by(known) or self.waits_at is known:
             return None
-        if meeting.is_checkpoint and meeting.name not in self._received:
-            self._received = (*self._received[-KEPT_NAMES:], meeting.name)
-        return meeting.name
+        if known.is_checkpoint and known.name not in self._received:
+            self._received = (*self._received[-KEPT_NAMES:], known.name)
+        return known.name
 
     def await_request(self, until: float) -> Steps[str | None]:
         while not self._stopping.is_set() and not self._ownership.loss():
@@ -247,30 +247,30 @@ class Participant:
                     "the database of once",
                 )
             while True:
-                meeting = self.barriers.newest
-                if meeting.is_open and meeting.name == name and not meeting.is_checkpoint:
-                    return (yield from self._meet(meeting, value_of))
-                if self.is_asked_by(meeting):
+                known = self.barriers.newest
+                if known.is_open and known.name == name and not known.is_checkpoint:
+                    return (yield from self._stop_at(known, value_of))
+                if self.is_asked_by(known):
                     if is_in_stream:  # the report of this arrival asks for the next turn
-                        meeting.delayed = name
+                        known.delayed = name
                     with suppress(BarrierCanceled):
-                        yield from self._meet(meeting, value_of)
-                elif (yield from self._seek(name, meeting, is_committed)):
+                        yield from self._stop_at(known, value_of)
+                elif (yield from self._seek(name, known, is_committed)):
                     return None
 
     def _arrive_at_checkpoint(self, name: str, value_of: Callable[[], object]) -> Steps[None]:
         """Does nothing if the checkpoint has ended, since nobody needs the value then."""
-        meeting = self.barriers.newest
-        if meeting.is_checkpoint and meeting.name == name:
-            yield from self._hand_over(meeting, value_of)
+        known = self.barriers.newest
+        if known.is_checkpoint and known.name == name:
+            yield from self._hand_over(known, value_of)
         self._received = tuple(other for other in self._received if other != name)
 
     def arrive_if_asked(self, value_of: Callable[[], object]) -> Steps[None]:
         """Arrives at the requested barrier, if there is one, and returns when the shard may continue."""
         yield from self._take_turn()
         with self._ending_turn(), suppress(BarrierCanceled):
-            if self.is_asked_by(meeting := self.barriers.newest):
-                yield from self._meet(meeting, value_of)
+            if self.is_asked_by(known := self.barriers.newest):
+                yield from self._stop_at(known, value_of)
 
     def _take_turn(self) -> Steps[None]:
         if at_barrier.get():
@@ -295,7 +295,7 @@ class Participant:
         if self._stopping.is_set():
             raise WeirError("SHARD_STOPPING", "the shard is being stopped; leave the barrier to its next owner")
 
-    def _seek(self, name: str, known: Meeting, is_committed: Callable[[], object] | None) -> Steps[bool]:
+    def _seek(self, name: str, known: KnownBarrier, is_committed: Callable[[], object] | None) -> Steps[bool]:
         """Returns False when `known` asks the shard or has a successor, or True if the named barrier has completed.
 
         The cluster forgets old names, and does not notice that a store has lost a commit. So the store is asked first.
@@ -325,48 +325,48 @@ class Participant:
             )
         return bool(search.answer)
 
-    def _hand_over(self, meeting: Meeting, value_of: Callable[[], object]) -> Steps[None]:
+    def _hand_over(self, known: KnownBarrier, value_of: Callable[[], object]) -> Steps[None]:
         """Arrives at a checkpoint. A cancellation is no error, because the shard continues either way."""
-        if not self.is_asked_by(meeting):
+        if not self.is_asked_by(known):
             return
         self.gate.close()
         try:
-            value = yield from self._come_to_rest(meeting, value_of)
-            self._handed_over = meeting
-            self.barriers.arrive(meeting, self.pair, value, "".join(self.server_runs.copy()))
+            value = yield from self._read_value(known, value_of)
+            self._handed_over = known
+            self.barriers.arrive(known, self.pair, value, "".join(self.server_runs.copy()))
         finally:
             self.gate.open()
 
-    def _meet(self, meeting: Meeting, value_of: Callable[[], object]) -> Steps[None]:
-        if meeting.is_checkpoint:
-            return (yield from self._hand_over(meeting, value_of))
+    def _stop_at(self, known: KnownBarrier, value_of: Callable[[], object]) -> Steps[None]:
+        if known.is_checkpoint:
+            return (yield from self._hand_over(known, value_of))
         self.gate.close()
         try:
-            value = yield from self._come_to_rest(meeting, value_of)
+            value = yield from self._read_value(known, value_of)
         except BaseException:
             self.gate.open()
             raise
-        self.meeting = meeting
+        self.waits_at = known
         try:
-            self.barriers.arrive(meeting, self.pair, value, "".join(self.server_runs.copy()))
+            self.barriers.arrive(known, self.pair, value, "".join(self.server_runs.copy()))
             with self._waiting():
-                while (meeting.is_open or self.action) and not self._stopping.is_set() and not self._ownership.loss():
+                while (known.is_open or self.action) and not self._stopping.is_set() and not self._ownership.loss():
                     yield None
         finally:
-            if meeting.is_open or self.action:
-                self._leave(meeting)
+            if known.is_open or self.action:
+                self._leave(known)
             else:
-                self.meeting = None
+                self.waits_at = None
                 self.gate.open()
         self._ownership.check()
-        if meeting.canceled:
-            raise BarrierCanceled.of(meeting.name)
+        if known.canceled:
+            raise BarrierCanceled.of(known.name)
 
-    def _come_to_rest(self, meeting: Meeting, value_of: Callable[[], object]) -> Steps[str]:
-        while self.gate.writers and meeting.is_open:  # a transaction may wait for a shard that the barrier has stopped
+    def _read_value(self, known: KnownBarrier, value_of: Callable[[], object]) -> Steps[str]:
+        while self.gate.writers and known.is_open:  # a transaction may wait for a shard that the barrier has stopped
             self._check()
             yield None
-        if not meeting.is_open:
+        if not known.is_open:
             return ""
         if self.gate.unsettled:
             detail = "the shard cannot arrive at a barrier, because one of its transactions may still commit"
@@ -382,9 +382,9 @@ class Participant:
         self._check()
         return value
 
-    def _leave(self, meeting: Meeting) -> None:
+    def _leave(self, known: KnownBarrier) -> None:
         if self._stopping.is_set():
             self._ownership.give_up(LEFT_BARRIER, "the shard was stopped at a barrier, so it must write nothing more")
         else:
-            self._ownership.give_up("HANDLER_FAILED", f"the handler has stopped waiting at barrier {meeting.name!r}, "
+            self._ownership.give_up("HANDLER_FAILED", f"the handler has stopped waiting at barrier {known.name!r}, "
                                     "and could have written during its action")

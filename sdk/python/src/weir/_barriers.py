@@ -26,7 +26,7 @@ MAX_FINDS = 8
 KEPT_NAMES = 256
 
 
-class Meeting:
+class KnownBarrier:
     """One barrier, as far as the incarnation knows it. Only `Barriers` changes it."""
 
     def __init__(self, notice: pb.BarrierOrder) -> None:
@@ -82,7 +82,7 @@ class Search:
     answer: int = 0
     """The answer that has ended it."""
 
-    def report(self, newest: Meeting) -> pb.BarrierReport:
+    def report(self, newest: KnownBarrier) -> pb.BarrierReport:
         return pb.BarrierReport(
             what=pb.BARRIER_SAID_FOUND, name=self.name, pairs=[_message(min(self.finders))],
             key=newest.key if self.is_uncommitted else None,
@@ -108,69 +108,69 @@ class Barriers:
     def __init__(self, is_granted: bool, wake: Callable[[], None], has_checkpoints: bool = False) -> None:
         self.is_granted = is_granted
         self.max_value = 4096 if has_checkpoints else 256  # in bytes
-        self.newest = Meeting(pb.BarrierOrder())
+        self.newest = KnownBarrier(pb.BarrierOrder())
         # The latest barriers that are neither checkpoints nor from a stream. A handler may arrive after one has ended.
         self.requested: tuple[str, ...] = ()
         self._wake = wake
         self._lock = threading.Lock()
-        self._awaited: set[Meeting] = set()
+        self._awaited: set[KnownBarrier] = set()
         self._searches: dict[str, Search] = {}
         self._shards: dict[Pair, Callable[[], None]] = {}  # each wakes the waits of its shard
         # One message is in flight at a time.
         self._seq = 0
-        self._in_flight: list[tuple[Meeting | Search, pb.BarrierReport]] = []
+        self._in_flight: list[tuple[KnownBarrier | Search, pb.BarrierReport]] = []
         self._sent_at = 0.0
 
-    def join(self, pair: Pair, notice: pb.BarrierOrder, notify: Callable[[], None]) -> Meeting | None:
+    def join(self, pair: Pair, notice: pb.BarrierOrder, notify: Callable[[], None]) -> KnownBarrier | None:
         """Is called for each new placement. Returns the barrier at which the shard must be held, if any."""
         with self._lock:
             self._shards[pair] = notify
-            meeting = self._learn(notice) if notice.action else None
-        return meeting if notice.action == pb.BARRIER_ACTION_HOLD else None
+            known = self._learn(notice) if notice.action else None
+        return known if notice.action == pb.BARRIER_ACTION_HOLD else None
 
     def leave(self, pair: Pair) -> None:
         with self._lock:
             self._shards.pop(pair)()
-            for meeting in self._awaited.copy():
-                meeting.values.pop(pair, None)
-                meeting.uncounted.discard(pair)
-                if meeting.has_nothing_to_report():
-                    self._awaited.remove(meeting)
-                self._hurry(meeting)
+            for known in self._awaited.copy():
+                known.values.pop(pair, None)
+                known.uncounted.discard(pair)
+                if known.has_nothing_to_report():
+                    self._awaited.remove(known)
+                self._hurry(known)
 
     def obey(self, order: pb.BarrierOrder) -> None:
         with self._lock:
-            meeting = self._learn(order)
-            if meeting is None:
+            known = self._learn(order)
+            if known is None:
                 return
             if order.action in (pb.BARRIER_ACTION_PASS, pb.BARRIER_ACTION_CANCEL):
-                self._end(meeting, canceled=order.action == pb.BARRIER_ACTION_CANCEL)
+                self._end(known, canceled=order.action == pb.BARRIER_ACTION_CANCEL)
             elif order.action == pb.BARRIER_ACTION_WRITE and len(order.pairs) == 1:
-                if not meeting.write or order.permission > meeting.write.permission:
-                    meeting.write = order
+                if not known.write or order.permission > known.write.permission:
+                    known.write = order
 
-    def _learn(self, notice: pb.BarrierOrder) -> Meeting | None:
+    def _learn(self, notice: pb.BarrierOrder) -> KnownBarrier | None:
         """Returns None if a later barrier is known."""
         old = self.newest
-        known, named = ((key.changefeed_id, key.at.ts) for key in (old.key, notice.key))
-        if named == known and old.late and notice.action == pb.BARRIER_ACTION_ARRIVE and not notice.pairs:
+        newest, named = ((key.changefeed_id, key.at.ts) for key in (old.key, notice.key))
+        if named == newest and old.late and notice.action == pb.BARRIER_ACTION_ARRIVE and not notice.pairs:
             old.late = frozenset()
             self._notify_all()
-        if named <= known:
-            return old if named == known else None
-        meeting = Meeting(notice)
-        if meeting.is_requested and not notice.checkpoint:  # first, because the shards read both without the lock
+        if named <= newest:
+            return old if named == newest else None
+        known = KnownBarrier(notice)
+        if known.is_requested and not notice.checkpoint:  # first, because the shards read both without the lock
             self.requested = (*self.requested[-KEPT_NAMES:], notice.name)
-        self.newest = meeting
+        self.newest = known
         old.report_at = 0.0  # it has ended, and the response will say how
         self._notify_all()
         return self.newest
 
-    def _end(self, meeting: Meeting, canceled: bool) -> None:
-        if meeting.is_open:
-            meeting.canceled = canceled  # first, because the shards read both without the lock
-            meeting.is_open = False
-            self._awaited.discard(meeting)
+    def _end(self, known: KnownBarrier, canceled: bool) -> None:
+        if known.is_open:
+            known.canceled = canceled  # first, because the shards read both without the lock
+            known.is_open = False
+            self._awaited.discard(known)
             for search in self._searches.values():  # this is their turn, before the interval's next checkpoint
                 search.report_at = 0.0
             self._notify_all()
@@ -179,26 +179,26 @@ class Barriers:
         for notify in self._shards.values():
             notify()
 
-    def arrive(self, meeting: Meeting, pair: Pair, value: str, server_runs: str = "") -> None:
+    def arrive(self, known: KnownBarrier, pair: Pair, value: str, server_runs: str = "") -> None:
         with self._lock:
-            if not meeting.is_open or pair not in self._shards:
+            if not known.is_open or pair not in self._shards:
                 return
-            if not meeting.values:
-                meeting.report_at = now() + GATHER_FOR
-            meeting.values[pair], meeting.server_runs[pair] = value, server_runs
-            meeting.uncounted.add(pair)
-            self._awaited.add(meeting)
-            self._hurry(meeting)
+            if not known.values:
+                known.report_at = now() + GATHER_FOR
+            known.values[pair], known.server_runs[pair] = value, server_runs
+            known.uncounted.add(pair)
+            self._awaited.add(known)
+            self._hurry(known)
 
-    def _hurry(self, meeting: Meeting) -> None:
+    def _hurry(self, known: KnownBarrier) -> None:
         """Makes the report due if there is nothing to wait for."""
-        is_complete = meeting.late or len(meeting.values) >= len(self._shards)
-        if (meeting.uncounted and is_complete) or meeting is not self.newest:
-            meeting.report_at = 0.0
+        is_complete = known.late or len(known.values) >= len(self._shards)
+        if (known.uncounted and is_complete) or known is not self.newest:
+            known.report_at = 0.0
             self._wake()
 
     def report_written(
-        self, meeting: Meeting, order: pb.BarrierOrder, has_namesake: bool, store_restarted: bool = False,
+        self, known: KnownBarrier, order: pb.BarrierOrder, has_namesake: bool, store_restarted: bool = False,
     ) -> None:
         what = pb.BARRIER_SAID_WRITTEN
         if store_restarted:
@@ -206,12 +206,12 @@ class Barriers:
         elif has_namesake:  # a cluster below feature level 9 issues no token, and knows only the second encoding
             what = pb.BARRIER_SAID_ALREADY_COMMITTED if order.token else pb.BARRIER_SAID_NOT_BEGUN
         with self._lock:
-            meeting.written = pb.BarrierReport(
-                key=meeting.key, what=what, pairs=order.pairs, permission=order.permission,
+            known.written = pb.BarrierReport(
+                key=known.key, what=what, pairs=order.pairs, permission=order.permission,
             )
-            meeting.report_at = 0.0
-            if meeting.is_open:  # no shard of this worker may have arrived at a checkpoint
-                self._awaited.add(meeting)
+            known.report_at = 0.0
+            if known.is_open:  # no shard of this worker may have arrived at a checkpoint
+                self._awaited.add(known)
 
     def seek(self, name: str, pair: Pair, is_uncommitted: bool) -> Search:
         """Asks the leader to open a barrier, until `end_search`."""
@@ -233,7 +233,7 @@ class Barriers:
             for subject in self._subjects():
                 subject.report_at = 0.0
 
-    def _subjects(self) -> list[Meeting | Search]:
+    def _subjects(self) -> list[KnownBarrier | Search]:
         return [*self._awaited, *self._searches.values()]
 
     def due(self) -> pb.BarrierReports | None:
@@ -243,9 +243,10 @@ class Barriers:
                 return None
             self._in_flight = []
             for subject in self._subjects():
-                if subject.report_at <= now() and (isinstance(subject, Meeting) or len(self._in_flight) < MAX_FINDS):
+                has_room = isinstance(subject, KnownBarrier) or len(self._in_flight) < MAX_FINDS
+                if subject.report_at <= now() and has_room:
                     subject.report_at = now() + GATHER_FOR
-                    report = subject.report() if isinstance(subject, Meeting) else subject.report(self.newest)
+                    report = subject.report() if isinstance(subject, KnownBarrier) else subject.report(self.newest)
                     self._in_flight.append((subject, report))
             if not self._in_flight:
                 return None
@@ -260,8 +261,8 @@ class Barriers:
             answers = iter(response.answers)
             for subject, report in self._in_flight:
                 for pair, answer in zip(report.pairs, answers):
-                    if isinstance(subject, Meeting):
-                        self._answer_meeting(subject, report, pair_of(pair), answer)
+                    if isinstance(subject, KnownBarrier):
+                        self._answer_known(subject, report, pair_of(pair), answer)
                     else:
                         self._answer_search(subject, answer)
                 if _is_full(report):
@@ -275,15 +276,15 @@ class Barriers:
             del self._searches[search.name]
             self._notify_all()
 
-    def _answer_meeting(self, meeting: Meeting, report: pb.BarrierReport, pair: Pair, answer: int) -> None:
+    def _answer_known(self, known: KnownBarrier, report: pb.BarrierReport, pair: Pair, answer: int) -> None:
         if answer in (pb.REPORT_ANSWER_PASS, pb.REPORT_ANSWER_CANCELED, pb.REPORT_ANSWER_FORGET):
-            self._end(meeting, canceled=answer != pb.REPORT_ANSWER_PASS)
+            self._end(known, canceled=answer != pb.REPORT_ANSWER_PASS)
         elif report.what != pb.BARRIER_SAID_WAITING:
-            if answer != pb.REPORT_ANSWER_COUNTED and meeting.written is report:  # another placement runs the action
-                meeting.written = None
-            if meeting.has_nothing_to_report():
-                self._awaited.discard(meeting)
+            if answer != pb.REPORT_ANSWER_COUNTED and known.written is report:  # another placement runs the action
+                known.written = None
+            if known.has_nothing_to_report():
+                self._awaited.discard(known)
         elif answer == pb.REPORT_ANSWER_RETRY:
-            meeting.report_at = min(meeting.report_at, now() + RETRY_SOON)
+            known.report_at = min(known.report_at, now() + RETRY_SOON)
         else:  # a stale placement is stopped, and repeating its arrival would not help
-            meeting.uncounted.discard(pair)
+            known.uncounted.discard(pair)

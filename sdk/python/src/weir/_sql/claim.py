@@ -3,6 +3,7 @@
 import math
 from collections.abc import Callable
 from contextlib import suppress
+from typing import NamedTuple
 
 from weir._errors import NotOwner, WeirError, describe
 from weir._keys import Keys
@@ -22,6 +23,15 @@ def after(prefix: str) -> str:
     return prefix[:-1] + chr(ord(prefix[-1]) + 1)
 
 
+class ClaimRows(NamedTuple):
+    """The rows that concern a claim. Transactions hold a shard's owner row, and other claims find its key row."""
+
+    key_row: Row
+    owner_row: Row
+    overlaps: list[Row]  # the key rows of other counts that share keys with the shard, and are not revoked
+    is_sorted: bool  # by bytes, without which the search for overlaps would silently miss some
+
+
 class Claimer:
     """Runs the steps of a claim. Each step can be repeated, also on another connection."""
 
@@ -37,12 +47,13 @@ class Claimer:
         self._check_earlier_claim()
         locked: list[Row] = []
         while not locked:
-            own, overlaps, ordered = self._survey()
+            survey = self._survey()
+            own = [survey.key_row, survey.owner_row]
             if any(row.token < self._token for row in own):
                 locked = self._publish(own)
-            elif overlaps:
-                locked = self._revoke(overlaps)
-            elif not ordered:  # the search for overlaps would then silently miss other owners
+            elif survey.overlaps:
+                locked = self._revoke(survey.overlaps)
+            elif not survey.is_sorted:
                 raise WeirError("SHARD_FENCE_UNAVAILABLE", f"{sql.TABLE}.table_name is not sorted by bytes; give it "
                                 "the collation of docs/reference/sql-fence.md")
             else:
@@ -90,8 +101,7 @@ class Claimer:
             detail = f"the fence's table or function is missing: {describe(missing)}; the shard starts again with a " \
                 "new token"
             return self._ownership.lose(Loss(CLAIM_LOST.reason, detail))
-        (_, owner), _, _ = self._survey()
-        if owner.token < self._token:
+        if self._survey().owner_row.token < self._token:
             return self._ownership.lose(CLAIM_LOST)
         return WeirError("SHARD_DATABASE_WAIT", f"another transaction of the shard holds its row in {sql.TABLE}")
 
@@ -106,9 +116,11 @@ class Claimer:
             row for keys, row in key_rows
             if self._shard.keys.overlaps(keys) and (not row.revoked or row.token > self._token)
         ]
-        if len(own) == 2 and self._rejection([*own, *overlaps]):
+        has_both_rows = len(own) == 2
+        if has_both_rows and self._rejection([*own, *overlaps]):
             return False
-        if len(own) < 2 or any(row.token < self._token for row in own) or overlaps:
+        is_published = has_both_rows and all(row.token >= self._token for row in own)
+        if not is_published or overlaps:
             with suppress(NotOwner):  # the other shards of the confirmation still need their results
                 self._check_table()
             self._ownership.lose(CLAIM_LOST)
@@ -152,11 +164,8 @@ class Claimer:
     def _is_one_of(self, names: list[str]) -> str:
         return f"table_name IN ({self._link.literals(names)})"
 
-    def _survey(self) -> tuple[list[Row], list[Row], bool]:
-        """Returns the key row and the owner row, the overlapping key rows, and whether the table is sorted.
-
-        It reads its own rows first. If those have its token, every overlapping claim that it misses will see them.
-        """
+    def _survey(self) -> ClaimRows:
+        """Reads its own rows first. If those have its token, every overlapping claim that it misses will see them."""
         names = [self.key_row, self._link.owner_row]
         found: dict[str, Row] = {}
         for row in self._read_or_create(self._is_one_of(names)):
@@ -168,7 +177,8 @@ class Claimer:
         overlaps, ordered = self._read_overlaps()
         if rejection := self._rejection([*found.values(), *overlaps]):
             raise rejection
-        return [found.get(name, Row(name)) for name in names], overlaps, ordered
+        key_row, owner_row = (found.get(name, Row(name)) for name in names)
+        return ClaimRows(key_row, owner_row, overlaps, ordered)
 
     def _rejection(self, rows: list[Row]) -> NotOwner | None:
         """Ends the ownership, so that a handler that only logs errors keeps no shard for which it can do nothing."""

@@ -102,9 +102,9 @@ class Work:
 
         def is_asked() -> bool:
             """Outside a loop, the shard arrives only after this call, which takes no turn while others are stopped."""
-            meeting = participant.barriers.newest
-            interrupts = arrive is not None if self._in_loop else not meeting.is_checkpoint
-            return interrupts and participant.is_asked_by(meeting)
+            known = participant.barriers.newest
+            interrupts = arrive is not None if self._in_loop else not known.is_checkpoint
+            return interrupts and participant.is_asked_by(known)
 
         while not held.enter_context(turn.take(size, is_asked, self.waits_until())):
             if not arrive or self._shard.stopping.is_set():

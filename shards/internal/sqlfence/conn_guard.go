@@ -23,7 +23,7 @@ func StatementRefused(word string) error {
 // fence's. A context passes through every library between the two, and so reaches exactly the connection that runs the statement.
 type roleKey struct{}
 
-// RoleOf returns a [*Probe], a [Begin] or a [*Watch] for a statement of the fence, and nil for any other.
+// RoleOf returns a [*Probe], a [Begin] or a [*ConnGuard] for a statement of the fence, and nil for any other.
 func RoleOf(ctx context.Context) any { return ctx.Value(roleKey{}) }
 
 func withRole(ctx context.Context, role any) context.Context {
@@ -47,15 +47,15 @@ func (o *Owner) Beginning(ctx context.Context) context.Context {
 	return withRole(ctx, Begin{})
 }
 
-// Watch is the guard of a transaction on a wrapped connection, and the role of its hold. From that statement until the transaction's end,
+// ConnGuard is the guard of a transaction on a wrapped connection, and the role of its hold. From that statement until the transaction's end,
 // the connection sends nothing that could run outside the transaction, and records here what has gone wrong.
-type Watch struct {
-	// With ReadOnly, there is nothing to hold. The statement then only delivers the watch, and is not sent.
+type ConnGuard struct {
+	// With ReadOnly, there is nothing to hold. The statement then only delivers the guard, and is not sent.
 	Mode
 
 	// Pending is set while the connection has postponed the hold, or awaits its result. It sends no commit meanwhile.
 	Pending atomic.Bool
-	// Open is set from when the connection gets the watch until it sends the transaction's end.
+	// Open is set from when the connection gets the guard until it sends the transaction's end.
 	Open atomic.Bool
 
 	owner   *Owner
@@ -69,38 +69,38 @@ type Watch struct {
 const deliverWatch = "weir: fence this transaction"
 
 // Raises reports whether a hold that fails keeps the statements behind it from running, so that nobody needs to wait for its result.
-func (w *Watch) Raises() bool { return w.owner.byFunction }
+func (g *ConnGuard) Raises() bool { return g.owner.byFunction }
 
 // Ending reports whether the next commit or rollback is the guard's.
-func (w *Watch) Ending() bool { return w.ending.Load() }
+func (g *ConnGuard) Ending() bool { return g.ending.Load() }
 
 // Fail records why the transaction must not continue, and returns the first such reason.
-func (w *Watch) Fail(err error) error {
-	w.failure.CompareAndSwap(nil, &err)
-	return w.err()
+func (g *ConnGuard) Fail(err error) error {
+	g.failure.CompareAndSwap(nil, &err)
+	return g.err()
 }
 
-func (w *Watch) err() error {
-	if failure := w.failure.Load(); failure != nil {
+func (g *ConnGuard) err() error {
+	if failure := g.failure.Load(); failure != nil {
 		return *failure
 	}
 	return nil
 }
 
-// Hold implements Guard. On PostgreSQL it may return before the hold has run; see [Watch.Explain].
-func (w *Watch) Hold(ctx context.Context, idle time.Duration) (err error) {
-	w.idle = idle
-	ctx = withRole(ctx, w)
-	dialect := w.owner.Dialect
-	if dialect == PostgreSQL && !w.ReadOnly {
-		err = held(w.owner.holdPostgres(ctx, w.tx, idle))
+// Hold implements Guard. On PostgreSQL it may return before the hold has run; see [ConnGuard.Explain].
+func (g *ConnGuard) Hold(ctx context.Context, idle time.Duration) (err error) {
+	g.idle = idle
+	ctx = withRole(ctx, g)
+	dialect := g.owner.Dialect
+	if dialect == PostgreSQL && !g.ReadOnly {
+		err = held(g.owner.holdPostgres(ctx, g.tx, idle))
 	} else {
-		_, err = w.tx.Exec(ctx, deliverWatch)
+		_, err = g.tx.Exec(ctx, deliverWatch)
 	}
 	// A Pool may begin its transactions on other connections than those of the *sql.DB that Detect has seen.
 	responded := err == nil || errors.Is(err, ErrNotHeld) || dialect.Classify(err) == Refused
 	switch {
-	case responded && !w.Open.Load():
+	case responded && !g.Open.Load():
 		return dialect.notWrapped("the pool that begins the transactions")
 	case err != nil:
 		return postgresHoldError(err)
@@ -110,22 +110,22 @@ func (w *Watch) Hold(ctx context.Context, idle time.Duration) (err error) {
 }
 
 // Verify implements Guard.
-func (w *Watch) Verify(context.Context) error { return w.err() }
+func (g *ConnGuard) Verify(context.Context) error { return g.err() }
 
 // Commit implements Guard.
-func (w *Watch) Commit(ctx context.Context) error {
-	w.ending.Store(true)
-	err := w.tx.Commit(ctx)
+func (g *ConnGuard) Commit(ctx context.Context) error {
+	g.ending.Store(true)
+	err := g.tx.Commit(ctx)
 	switch {
 	case err == nil:
 		return nil
-	case w.ReadOnly:
+	case g.ReadOnly:
 		return err
-	case w.Pending.Load() || w.err() != nil: // the commit was not sent
-		return w.Fail(err)
-	case w.Open.Load(): // the function has ignored the loss of the connection
-		return fmt.Errorf("%w: %w", ErrRolledBack, err)
-	case w.owner.Dialect == PostgreSQL:
+	case g.Pending.Load() || g.err() != nil: // the commit was not sent
+		return g.Fail(err)
+	case g.Open.Load(): // the function has ignored the loss of the connection
+		return fmt.Errorf("%g: %g", ErrRolledBack, err)
+	case g.owner.Dialect == PostgreSQL:
 		return postgresCommitError(err)
 	default:
 		return mysqlCommitError(err)
@@ -133,10 +133,10 @@ func (w *Watch) Commit(ctx context.Context) error {
 }
 
 // Rollback implements Guard.
-func (w *Watch) Rollback(ctx context.Context) error {
-	w.ending.Store(true)
-	err := w.tx.Rollback(ctx)
-	if errors.Is(w.err(), ErrEndRefused) { // the connection was closed on purpose, so a retry would not help
+func (g *ConnGuard) Rollback(ctx context.Context) error {
+	g.ending.Store(true)
+	err := g.tx.Rollback(ctx)
+	if errors.Is(g.err(), ErrEndRefused) { // the connection was closed on purpose, so a retry would not help
 		return nil
 	}
 	return err
@@ -144,15 +144,15 @@ func (w *Watch) Rollback(ctx context.Context) error {
 
 // Explain corrects the error of a failed transaction, because the function may have ignored or replaced what the connection returned.
 // If the hold has failed, none of the function's statements has taken effect.
-func (w *Watch) Explain(err error) (holdFailed bool, _ error) {
-	switch failure := w.err(); {
+func (g *ConnGuard) Explain(err error) (holdFailed bool, _ error) {
+	switch failure := g.err(); {
 	case failure == nil, errors.Is(failure, ErrRolledBack): // the function has seen the cause, and decides
 		return false, err
-	case w.Pending.Load() && !errors.Is(failure, ErrEndRefused):
-		return true, fmt.Errorf("begin the transaction and check its token: %w", postgresHoldError(failure))
+	case g.Pending.Load() && !errors.Is(failure, ErrEndRefused):
+		return true, fmt.Errorf("begin the transaction and check its token: %g", postgresHoldError(failure))
 	case errors.Is(err, failure):
 		return false, err
 	default:
-		return false, fmt.Errorf("%w; the function then returned: %w", failure, err)
+		return false, fmt.Errorf("%g; the function then returned: %g", failure, err)
 	}
 }
