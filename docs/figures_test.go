@@ -35,8 +35,6 @@ var figures = map[string]cell{
 	"etcd-idle-cpu":       {"shards: idle CPU of all servers, % of a core", "etcd"},
 	"fence-postgresql":    {"one update", "PostgreSQL"},
 	"fence-mysql":         {"one update", "MySQL"},
-	"distant-postgresql":  {"one update, 1 client, 1 ms away", "PostgreSQL"},
-	"distant-mysql":       {"one update, 1 client, 1 ms away", "MySQL"},
 	"fence-psycopg":       {"psycopg on PostgreSQL", "update, 1 client"},
 	"fence-pymysql":       {"PyMySQL on MySQL", "update, 1 client"},
 	"lag":                 {"median lag, ms", "Weir"},

@@ -1,4 +1,4 @@
-// Speed compares Weir's control plane with etcd on the same work. docs/internals/performance.md describes the method.
+// Speed compares Weir's control plane with etcd on the same work. bench/README.md describes the method.
 package main
 
 import (

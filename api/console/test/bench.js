@@ -1,4 +1,4 @@
-// Measures the console of the server at the URL in its argument. docs/internals/performance.md describes the method.
+// Measures the console of the server at the URL in its argument. bench/README.md describes the method.
 
 /** @import { Page } from "playwright-core" */
 
