@@ -32,7 +32,7 @@ func TestEveryFieldOfEveryRowIsDecidedOn(t *testing.T) {
 			"Address": constant, "LeaseMS": constant, "WarmUpMS": constant, "ClockClass": constant, "Protocol": constant, "BootID": constant,
 			"LockDevice": constant, "LockInode": constant, "FenceWhy": shown, "EndedAt": when, "Draining": taken, "DrainSince": when,
 			"DrainBy": shown, "DrainFrom": shown, "DrainedAt": taken, "Group": constant, "Resizable": constant, "Receipts": constant,
-			"FailsafeMS": constant, "Barriers": constant, "Checkpoints": constant, "CheckpointEveryMS": constant,
+			"FailsafeMS": constant, "Barriers": constant, "Checkpoints": constant, "CheckpointEveryMS": constant, "ChangedAt": when,
 			"NodeSettings": constant, // no world configures a node
 		}},
 		{fsm.Changefeed{}, map[string]string{
@@ -56,6 +56,7 @@ func TestEveryFieldOfEveryRowIsDecidedOn(t *testing.T) {
 			"Checkpoints":    taken, // no world has an interval
 			"Reached":        taken,
 			"ResumedMS":      when,
+			"ChangedAt":      when,
 		}},
 		{fsm.Table{}, map[string]string{
 			"ID": number, "Changefeed": taken, "Schema": constant, "Name": taken, "Dropping": taken, "Trigger": taken, "CreatedAt": when,
@@ -85,7 +86,7 @@ func TestEveryFieldOfEveryRowIsDecidedOn(t *testing.T) {
 			"StuckAt": taken, "Notes": shown, "Seq": number, "Name": follows, "By": shown, "BegunAt": when, "GrantedMS": when, "EndedMS": when,
 			"Arrived": follows, "Canceling": taken, "Repeated": follows, "Token": number, "Watermark": shown, "Cancellation": shown,
 			"Checkpoint": constant, "StoredBytes": "far below its limit in every world", "ExemptsLatecomers": constant, "Round": when,
-			"DelaysMarker": taken,
+			"DelaysMarker": taken, "Record": shown,
 		}},
 	} {
 		typ := reflect.TypeOf(c.row)
