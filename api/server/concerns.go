@@ -21,7 +21,7 @@ import (
 	"github.com/weir-project/weir/leader/grouphealth"
 )
 
-// The rules for changefeeds and groups are in dispatcher/changefeed/health, because their health has the same source as their concerns. Servers,
+// The rules for changefeeds and groups are in dispatcher/changefeed/health and leader/grouphealth, because they also decide health. Servers,
 // nodes and operators have only concerns, and their rules are in this package. The metric weir_concerns exports the whole list.
 
 const (
