@@ -2,6 +2,7 @@ package dev
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/url"
 	"slices"
@@ -21,6 +22,10 @@ const renamedTable = "order_items"
 func (d *demo) delayRenamedTable(ctx context.Context, r *faultResults) error {
 	at := d.feed.position(eventRename)
 	earlier := slices.Index(d.expected(), at)
+	// The scheduler could otherwise move the table away from the delayed agent, or the trigger to it.
+	if err := d.setBalancing(ctx, false); err != nil {
+		return err
+	}
 	return d.until(ctx, faultLimit, func(ctx context.Context) (bool, error) {
 		barriers, err := d.barriers(ctx)
 		if isOpen := func(b *weirv1.Barrier) bool { return b.GetEndedAt() == 0 }; len(barriers) < earlier || slices.ContainsFunc(barriers, isOpen) {
@@ -44,9 +49,10 @@ func (d *demo) delayRenamedTable(ctx context.Context, r *faultResults) error {
 }
 
 // moveTrigger moves the trigger after it has reported the barrier, and waits for its successor's report.
-func (d *demo) moveTrigger(ctx context.Context, r *faultResults) error {
+func (d *demo) moveTrigger(ctx context.Context, r *faultResults) (err error) {
+	defer func() { err = errors.Join(err, d.setBalancing(ctx, true)) }()
 	defer r.endDelay()
-	err := d.admit(ctx, r, "move of the trigger", func(ctx context.Context) (*weirv1.OperatorSpec, error) {
+	err = d.admit(ctx, r, "move of the trigger", func(ctx context.Context) (*weirv1.OperatorSpec, error) {
 		chosen, destinations, err := d.chooseFrom(ctx, (*weirv1.Dispatcher).GetTrigger)
 		destinations = slices.DeleteFunc(destinations, func(name string) bool { return name == r.delayed })
 		if len(destinations) == 0 {
@@ -68,6 +74,11 @@ func (d *demo) moveTrigger(ctx context.Context, r *faultResults) error {
 		}
 		return i >= 0 || b.GetEndedAt() != 0, err
 	})
+}
+
+func (d *demo) setBalancing(ctx context.Context, on bool) error {
+	_, err := d.api.SetPolicy(ctx, &weirv1.SetPolicyRequest{Policy: &weirv1.Policy{BalanceOff: new(!on)}, UpdateFields: []string{"balance_off"}})
+	return err
 }
 
 func (d *demo) barrierURL(at fsm.Position) string {
