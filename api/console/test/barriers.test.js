@@ -241,7 +241,7 @@ describe("barriers, stale dialogs and dates in the console", { skip }, () => {
     page.on("response", async (response) => response.ok() || responses.add(await response.text().catch(() => "")));
     for (const server of cluster.servers) cluster.startServer(server);
     await cluster.cli("group", "get", "ledger");
-    await page.reload();
+    await eventually(() => page.reload()); // the page's server may be the last to start
     await region("State").getByText("Since").waitFor();
     assert.deepEqual(await dates(), shown);
     assert.doesNotMatch([...responses].join(), /server restore|FEATURE_LEVEL_TOO_LOW/);
@@ -251,7 +251,7 @@ describe("barriers, stale dialogs and dates in the console", { skip }, () => {
     await Promise.allSettled([...processes, ...cluster.servers.map(({ sandbox }) => sandbox)].map((each) => each.killProcess()));
     const demo = new Sandbox();
     processes.push(demo);
-    demo.start("dev", "--demo", "shop", "--dir", demo.dir, "--port", "0", "--pace", "2s");
+    demo.start("dev", "--demo", "shop", "--dir", demo.dir, "--port", "0", "--pace", "10s");
     const printed = /the report of (\w+) replaced that of (\w+): (\S+)/;
     const [, successor, former, address = ""] = await eventually(() => printed.exec(demo.output) ?? assert.fail(demo.output));
     await newPage({});

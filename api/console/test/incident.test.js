@@ -164,7 +164,7 @@ describe("the console", { skip }, () => {
     await audit(page, "overview");
     await region("In progress").getByRole("link", { name: "Schema change" }).click();
     await region("State").getByText("alter table invoices").waitFor();
-    await region("History").getByText("Schema change in billing").first().waitFor();
+    await region("Reports").getByRole("cell", { name: "counted" }).first().waitFor();
     await audit(page, "barrier");
   });
 
