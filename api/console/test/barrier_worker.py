@@ -8,7 +8,7 @@ import weir
 NAME, DIRECTORY = sys.argv[1], Path(sys.argv[2])
 
 
-def handle(shard):
+def handle(shard: weir.Shard) -> None:
     while not shard.stopping.wait(0.05):
         shard.progress()
         for marker in DIRECTORY.glob(f"{shard.name} *"):
@@ -19,11 +19,11 @@ def handle(shard):
             marker.unlink()
 
 
-def act(shard, barrier):
+def act(shard: weir.Shard, barrier: weir.Barrier) -> None:
     (DIRECTORY / barrier.name).touch()
 
 
-def has_acted(shard, name):
+def has_acted(shard: weir.Shard, name: str) -> bool:
     return (DIRECTORY / name).exists()
 
 

@@ -111,7 +111,9 @@ export function searchPage({ q = "" }) {
     ...changefeeds.filter(matches).map(({ name }) => link(href("changefeed", { name }), `Changefeed ${name}`)),
     ...barriers.flatMap(({ links }) => links),
     // These may not exist.
-    ...(/^\d+$/.test(q) ? [replicates && dispatcherLink(q, `Look up dispatcher ${q}`), entryLink(q, `Look up log entry ${q}`)] : []),
+    ...(/^\d+$/.test(q)
+      ? [replicates && dispatcherLink(q, `Look up dispatcher ${q}`), entryLink(q, `Look up log entry ${q}`)]
+      : []),
     ...(/^\d+\.\d+$/.test(q) ? [operatorLink(parseToken(q), `Look up operator ${q}`)] : []),
     replicates && link(href("map", { table: q }), `Tables whose name contains “${q}”`),
   ].filter((result) => typeof result === "object");
