@@ -124,7 +124,7 @@ func (g *ConnGuard) Commit(ctx context.Context) error {
 	case g.Pending.Load() || g.err() != nil: // the commit was not sent
 		return g.Fail(err)
 	case g.Open.Load(): // the function has ignored the loss of the connection
-		return fmt.Errorf("%g: %g", ErrRolledBack, err)
+		return fmt.Errorf("%w: %w", ErrRolledBack, err)
 	case g.owner.Dialect == PostgreSQL:
 		return postgresCommitError(err)
 	default:
@@ -149,10 +149,10 @@ func (g *ConnGuard) Explain(err error) (holdFailed bool, _ error) {
 	case failure == nil, errors.Is(failure, ErrRolledBack): // the function has seen the cause, and decides
 		return false, err
 	case g.Pending.Load() && !errors.Is(failure, ErrEndRefused):
-		return true, fmt.Errorf("begin the transaction and check its token: %g", postgresHoldError(failure))
+		return true, fmt.Errorf("begin the transaction and check its token: %w", postgresHoldError(failure))
 	case errors.Is(err, failure):
 		return false, err
 	default:
-		return false, fmt.Errorf("%g; the function then returned: %g", failure, err)
+		return false, fmt.Errorf("%w; the function then returned: %w", failure, err)
 	}
 }

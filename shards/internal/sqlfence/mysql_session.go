@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-var errSlotTaken = fmt.Errorf("%g: another session has the named lock", ErrNotHeld)
+var errSlotTaken = fmt.Errorf("%w: another session has the named lock", ErrNotHeld)
 
 var errLosesXA = unsupportedError{"MariaDB with a binary log can take back a committed XA transaction when it crashes; remove the option " +
 	"shardsql.XA(), and replace each CALL with the procedure's statements or with a stored function"}
@@ -227,7 +227,7 @@ func (s *MySQLSession) End(ctx context.Context, g *ConnGuard, commit bool) error
 		return s.execXA(ctx, mysqlCommitXA)
 	}
 	if commit {
-		_ = g.Fail(fmt.Errorf("%g: %g", ErrRolledBack, err))
+		_ = g.Fail(fmt.Errorf("%w: %w", ErrRolledBack, err))
 	}
 	return s.execXA(ctx, mysqlRollbackXA)
 }
