@@ -18,9 +18,13 @@ from sqlalchemy.ext.asyncio import create_async_engine
 import weir.sql
 import weir.sqlalchemy
 from weir._lease import Period, now
-from weir._ownership import Ownership, Tenure
 from weir._shard import Shard, ownership_of
 from weir.v1.session_pb2 import Work
+
+try:
+    from weir._ownership import Ownership, Tenure
+except ImportError:  # in the released packages
+    from weir._shard import Ownership, Tenure
 
 SERVERS = ["psycopg2", "psycopg2 with autocommit", "psycopg", "pymysql", "pymysql with autocommit"]
 ENGINES = ["asyncpg engine"] + ([] if sqlalchemy.__version__.startswith("1.") else ["psycopg engine"])

@@ -1,5 +1,6 @@
 """The transactions on MySQL and MariaDB, with the statement filter and with XA, through each layer of the package."""
 
+import re
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -346,7 +347,7 @@ def losing_response(store, text):
 
         def _read_packet(self, *packet_type):
             packet = super()._read_packet(*packet_type)
-            if text in self.sent and not store.lost:
+            if re.search(rf"\b{text}\b", self.sent) and not store.lost:  # SET AUTOCOMMIT is no COMMIT
                 store.lost = self
                 raise pymysql.OperationalError(2013, "Lost connection")
             return packet
