@@ -1,6 +1,5 @@
 """The transactions on MySQL and MariaDB, with the statement filter and with XA, through each layer of the package."""
 
-import re
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -347,7 +346,7 @@ def losing_response(store, text):
 
         def _read_packet(self, *packet_type):
             packet = super()._read_packet(*packet_type)
-            if re.search(rf"\b{text}\b", self.sent) and not store.lost:  # SET AUTOCOMMIT is no COMMIT
+            if text in self.sent and not store.lost:
                 store.lost = self
                 raise pymysql.OperationalError(2013, "Lost connection")
             return packet
@@ -358,7 +357,7 @@ def losing_response(store, text):
 
 
 @pytest.mark.parametrize("xa, text, outcome", [
-    (False, "GET_LOCK", [1]), (False, "COMMIT", None), (False, "RELEASE_LOCK", [1]), (True, "XA START", [1]),
+    (False, "GET_LOCK", [1]), (False, "COMMIT AND", None), (False, "RELEASE_LOCK", [1]), (True, "XA START", [1]),
     (True, "GET_LOCK", [1]), (True, "XA END", [2]), (True, "XA COMMIT", None), (True, "RELEASE_LOCK", [1]),
 ])
 def test_only_a_lost_commit_has_an_unknown_outcome(store, xa, text, outcome):
