@@ -180,6 +180,9 @@ func (f *shardFencing) converge(ctx context.Context, avoid string) error {
 		return err
 	}
 	return eventually(ctx, 90*time.Second, func() error {
+		if f.control && f.consumes { // a cursor can notice its skipped events after the producers have stopped
+			f.resumeParked(ctx)
+		}
 		if live, err := f.liveNodes(ctx); live != len(f.cluster.Agents) {
 			return errors.Join(fmt.Errorf("%d workers are live", live), err)
 		}
