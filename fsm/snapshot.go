@@ -122,7 +122,7 @@ func (b *Builder) Add(section Section, row []byte) error {
 	return nil
 }
 
-func (b *Builder) add(section Section, c *wire.Coder) error {
+func (b *Builder) add(section Section, c *wire.Coder) error { //nolint:funlen // a table with one case for each section
 	switch s := b.s; section {
 	case SectionMeta:
 		b.gotMeta = true

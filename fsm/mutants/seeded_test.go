@@ -158,7 +158,7 @@ func serverBugs() []seededBug {
 			id: "answered-before-it-commits", breaks: "a request gets its predicted verdict before it is committed",
 			file: "internal/rpc/host/propose.go",
 			old:  "verdicts, err := h.Replica.Propose(ctx, proposals...)",
-			new: "if view, _, ok := h.Replica.Local(); ok && len(proposals) == 1 {\n\t\tif v := h.DryRun(view, proposals[0]); v.OK() {\n" +
+			new: "if view, _, ok := h.Local(); ok && len(proposals) == 1 {\n\t\tif v := h.DryRun(view, proposals[0]); v.OK() {\n" +
 				"\t\t\tgo func() { _, _ = h.Replica.Propose(context.WithoutCancel(ctx), proposals...) }()\n\t\t\treturn " +
 				"[]fsm.Verdict{v}, nil\n\t\t}\n\t}\n" +
 				"\tverdicts, err := h.Replica.Propose(ctx, proposals...)",

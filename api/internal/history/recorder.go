@@ -129,7 +129,7 @@ func (r *Recorder) awaitDisk(done <-chan struct{}) {
 
 // round pulls first, so that a new leader knows how far its predecessor got.
 func (r *Recorder) round(ctx context.Context) {
-	if view, _, ok := r.host.Replica.Local(); ok {
+	if view, _, ok := r.host.Local(); ok {
 		r.pull(ctx, view.Meta().Cluster)
 	}
 	r.checkContact()
@@ -145,7 +145,7 @@ func (r *Recorder) round(ctx context.Context) {
 // leaderView returns nil unless this server is the leader and has a quorum.
 func (r *Recorder) leaderView() *fsm.View {
 	view, err := r.host.LeaderView()
-	if contact, _ := r.host.Replica.Contact(); err != nil || !contact {
+	if contact, _ := r.host.Contact(); err != nil || !contact {
 		return nil
 	}
 	return view
@@ -177,7 +177,7 @@ func (r *Recorder) observe(ctx context.Context) {
 
 // checkContact records an outage while it lasts, when no leader can. An election does not span two rounds.
 func (r *Recorder) checkContact() {
-	contact, _ := r.host.Replica.Contact()
+	contact, _ := r.host.Contact()
 	if contact && r.isolatedRounds >= 2 {
 		r.submit(leaderLane, &event{
 			UnixMs: r.host.Wall(), Kind: kindLeader, Server: string(r.host.ID),
@@ -226,7 +226,7 @@ func (r *Recorder) collect() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	// A higher index than this server has applied may be from another log, if the files were copied to a restored cluster.
-	if latest := r.store.snapshot()[eventStream].latest; latest != nil && latest.index <= r.host.Replica.AppliedIndex() {
+	if latest := r.store.snapshot()[eventStream].latest; latest != nil && latest.index <= r.host.AppliedIndex() {
 		r.derived = max(r.derived, latest.index)
 	}
 	if view := r.leaderView(); view != nil && view.Meta().Index > r.derived {

@@ -42,7 +42,7 @@ func (e *Engine) addWatcher(ctx context.Context) (*watchBuffer, error) {
 		}
 	}
 	if w.buffer == nil {
-		view, _, ok := e.host.Replica.Local()
+		view, _, ok := e.host.Local()
 		if !ok {
 			return nil, &apierror.Error{Kind: apierror.NotReady}
 		}
@@ -102,7 +102,7 @@ func (e *Engine) feed(ctx context.Context, r *replayer, buffer *watchBuffer) err
 	defer linger.Stop()
 	for {
 		changed := r.log.Changed()
-		err := r.each(ctx, e.host.Replica.AppliedIndex(), func(replayed *replayedEntry) bool {
+		err := r.each(ctx, e.host.AppliedIndex(), func(replayed *replayedEntry) bool {
 			buffer.append(newChangeBatch(replayed), uint64(replayed.diff.After.Meta().Generation))
 			return true
 		})

@@ -59,7 +59,7 @@ func (e *Engine) ServeOwners(
 
 // viewInContact fails if the server has lost the leader, so that its clients move to a server whose routes are current.
 func (e *Engine) viewInContact() (*fsm.View, error) {
-	if ok, _ := e.host.Replica.Contact(); !ok {
+	if ok, _ := e.host.Contact(); !ok {
 		return nil, e.host.OutOfContact(e.host.Leadership())
 	}
 	return e.host.LocalView()

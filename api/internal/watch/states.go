@@ -98,7 +98,7 @@ func (e *Engine) StateAt(ctx context.Context, index uint64) (*fsm.View, error) {
 	if base.index >= oldest {
 		e.states.dropRebuilt() // keep at most one full copy
 	}
-	base.view, err = e.host.Replica.StateAt(ctx, base.index)
+	base.view, err = e.host.StateAt(ctx, base.index)
 	if err != nil {
 		return nil, err
 	}

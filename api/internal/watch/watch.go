@@ -69,7 +69,7 @@ func (e *Engine) Age(elapsed time.Duration) { e.states.age(elapsed) }
 
 // localIndex returns the index of this server's state, or 0 if it has none.
 func (e *Engine) localIndex() uint64 {
-	if view, _, ok := e.host.Replica.Local(); ok {
+	if view, _, ok := e.host.Local(); ok {
 		return view.Meta().Index
 	}
 	return 0

@@ -90,7 +90,7 @@ func (w *watcher) start(ctx context.Context) error {
 }
 
 func (w *watcher) checkContact() error {
-	if ok, _ := w.engine.host.Replica.Contact(); ok || w.req.GetAllowStale() {
+	if ok, _ := w.engine.host.Contact(); ok || w.req.GetAllowStale() {
 		return nil
 	}
 	return w.engine.host.OutOfContact(w.engine.host.Leadership())

@@ -119,7 +119,7 @@ func (m *Manager) onlyTasklessNodes(view *fsm.View) bool {
 // cleanUp drops the slots of a changefeed that is removed or only reserved, and then deletes the changefeed. It records a
 // failure in the changefeed, for its health. The caller must hold the name's lock.
 func (m *Manager) cleanUp(ctx context.Context, name string) error {
-	view, err := m.host.Replica.Read(ctx)
+	view, err := m.host.Read(ctx)
 	if err != nil {
 		return err
 	}

@@ -138,7 +138,7 @@ func (m *Manager) join(ctx context.Context, req commands.Request) *job {
 
 // run is the body of a job. It returns the stored verdict, accepted or not, or an error if the request remains undecided.
 func (m *Manager) run(ctx context.Context, req commands.Request) (fsm.Verdict, error) {
-	view, err := m.host.Replica.Read(ctx)
+	view, err := m.host.Read(ctx)
 	if err != nil {
 		return fsm.Verdict{}, err
 	}

@@ -33,7 +33,7 @@ func (m *Manager) findMissedTables(ctx context.Context, view *fsm.View, feed fsm
 func (m *Manager) resumeWithTables(
 	ctx context.Context, req *weirv1.ResumeChangefeedRequest, resume *fsm.ResumeChangefeed, missed *weirv1.TaskResult,
 ) (fsm.Verdict, error) {
-	view, err := m.host.Replica.Read(ctx)
+	view, err := m.host.Read(ctx)
 	if err != nil {
 		return fsm.Verdict{}, err
 	}

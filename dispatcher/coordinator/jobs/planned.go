@@ -51,7 +51,7 @@ func (m *Manager) awaitStop(ctx context.Context, view *fsm.View, req commands.Re
 	}
 	for waited := time.Duration(0); ; waited += host.PollPeriod {
 		if view == nil {
-			view, err = m.host.Replica.Read(ctx)
+			view, err = m.host.Read(ctx)
 			if err != nil {
 				return nil, err
 			}

@@ -33,7 +33,7 @@ func (m *Manager) takeTurn(ctx context.Context, plan *planning.Plan) (endTurn fu
 		return nil, context.Cause(ctx)
 	}
 	endTurn = func() { <-m.checkedTurn }
-	view, err := m.host.Replica.Read(ctx)
+	view, err := m.host.Read(ctx)
 	if err == nil && planning.Outdated(plan.Check, otherChangefeeds(view, plan.Target.Changefeed)) {
 		err = errOutdated
 	}

@@ -22,7 +22,7 @@ import (
 // because the slot is missing or does not match the sink's positions.
 func (m *Manager) recopy(ctx context.Context, req *weirv1.ResumeChangefeedRequest) (fsm.Verdict, error) {
 	defer m.lockSlot(req.GetName())()
-	view, err := m.host.Replica.Read(ctx)
+	view, err := m.host.Read(ctx)
 	if err != nil {
 		return fsm.Verdict{}, err
 	}

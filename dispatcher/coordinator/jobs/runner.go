@@ -43,7 +43,7 @@ func (r *agentRunner) CreateSlot(ctx context.Context, plan *planning.Plan, task 
 		return nil, err
 	}
 	r.reserved = reservation.Facts.ChangefeedID
-	if _, err := m.host.Replica.Read(ctx); err != nil { // the task's precondition must see the reservation
+	if _, err := m.host.Read(ctx); err != nil { // the task's precondition must see the reservation
 		return nil, err
 	}
 	result, err := m.tasks.RunIf(ctx, task, hasStatus(r.reserved, fsm.ChangefeedIsCreating))

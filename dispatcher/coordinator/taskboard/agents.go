@@ -86,7 +86,7 @@ func (b *Board) poll(req *weirv1.PollTasksRequest) (*weirv1.PollTasksResponse, <
 
 // Confirm reports whether a node's attempt is still wanted. The read is linearizable, so a deposed leader confirms nothing.
 func (b *Board) Confirm(ctx context.Context, node, id string) (bool, error) {
-	view, err := b.host.Replica.Read(ctx)
+	view, err := b.host.Read(ctx)
 	if err != nil {
 		return false, err
 	}

@@ -102,7 +102,7 @@ func takesTasks(n fsm.Node) bool {
 
 // explainNoAgent says why no agent was found for a task.
 func (b *Board) explainNoAgent() advice.Message {
-	if view, _, ok := b.host.Replica.Local(); ok {
+	if view, _, ok := b.host.Local(); ok {
 		for n := range view.Nodes() {
 			if n.Status == fsm.NodeStatusLive && n.Draining && n.Group == "" {
 				return advice.Sayf("no agent can run tasks at a source or sink").Because("node %s is drained", n.Name).

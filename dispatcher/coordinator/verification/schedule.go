@@ -31,7 +31,7 @@ func (vr *Verifier) isDue(feed fsm.Changefeed) bool {
 
 func (vr *Verifier) verifyOnSchedule(ctx context.Context, id fsm.ChangefeedID) {
 	defer vr.verifying.Delete(id)
-	view, err := vr.host.Replica.Read(ctx) // the local state may lack the end of the previous verification
+	view, err := vr.host.Read(ctx) // the local state may lack the end of the previous verification
 	if err != nil {
 		return
 	}

@@ -38,7 +38,7 @@ func (h *Host) LeaderView() (*fsm.View, error) {
 // be current.
 func (h *Host) StaleView(ctx context.Context, minIndex uint64) (*fsm.View, time.Duration, error) {
 	for {
-		view, age, ok := h.Replica.Local()
+		view, age, ok := h.Local()
 		if !ok {
 			return nil, 0, &apierror.Error{Kind: apierror.NotReady}
 		}
@@ -54,7 +54,7 @@ func (h *Host) StaleView(ctx context.Context, minIndex uint64) (*fsm.View, time.
 // LinearizableView performs a linearizable read of a state that has reached minIndex.
 func (h *Host) LinearizableView(ctx context.Context, minIndex uint64) (*fsm.View, error) {
 	for {
-		view, err := h.Replica.Read(ctx)
+		view, err := h.Read(ctx)
 		if err != nil || view.Meta().Index >= minIndex {
 			return view, err
 		}
