@@ -29,8 +29,8 @@ type grace struct {
 // canceled handler can still return in time. It ends when the ownership is lost, or when only a fifth of the stop grace is left.
 func (s *Shard) CallLimit() context.Context { return *s.grace.callLimit.Load() }
 
-// beginLasting gives later calls a new limit. Those that are under way keep theirs.
-func (s *Shard) beginLasting() (end context.CancelFunc) {
+// renewCallLimit gives later calls a new limit. Those that are under way keep theirs.
+func (s *Shard) renewCallLimit() (end context.CancelFunc) {
 	callLimit, end := context.WithCancel(s.owned)
 	s.grace.callLimit.Store(&callLimit)
 	return end
@@ -38,13 +38,13 @@ func (s *Shard) beginLasting() (end context.CancelFunc) {
 
 // Saving calls save, which may take for as long as the worker owns the shard. Calls must not overlap.
 func (s *Shard) Saving(save func()) {
-	endLasting := s.beginLasting()
+	endCalls := s.renewCallLimit()
 	s.grace.set(true, time.Time{})
 	restart := sync.OnceFunc(func() { s.grace.set(false, clock.Wall().Add(s.worker.StopGrace)) })
 	defer context.AfterFunc(s.owned, restart)()
 	defer restart()
 	save()
-	stop := clock.AfterFunc(s.worker.CallGrace(), endLasting)
+	stop := clock.AfterFunc(s.worker.CallGrace(), endCalls)
 	context.AfterFunc(s.owned, func() { stop() })
 }
 

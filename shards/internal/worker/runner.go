@@ -49,7 +49,7 @@ func (r *runner) run(soft context.Context) noderuntime.FinalReport {
 	defer cancel(nil)
 	r.opening, r.handler, r.cancel = opening, ctx, cancel
 	r.owned, r.endOwned = context.WithCancel(context.Background())
-	endCalls := r.beginLasting()
+	endCalls := r.renewCallLimit()
 	lapsed := leased.Done()
 	if r.inc.Failsafe > 0 {
 		r.permit, lapsed = &failsafe.Permit{Lease: r.inc.Timing.Lease, Limit: r.inc.Failsafe}, nil
