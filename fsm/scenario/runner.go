@@ -263,3 +263,23 @@ func (w *world) propose(entryTerm uint64, proposals []fsm.Proposal) ([]fsm.Verdi
 	}
 	return w.apply(entryTerm, proposals)
 }
+
+// Proposals returns the log commands of a script's lines, for one entry. It resolves their names against a state, which it does not
+// change, and leaves their terms to the caller.
+func Proposals(state *fsm.State, lines string) ([]fsm.Proposal, error) {
+	w := &world{state: state, rules: fsm.HighestLevel}
+	var all []fsm.Proposal
+	for text := range strings.SplitSeq(lines, "\n") {
+		c, err := parseCall(line{text: text})
+		if err != nil {
+			return nil, err
+		}
+		_, times, optionErr := w.entryOptions(&c)
+		p, err := w.proposal(c)
+		if err := errors.Join(optionErr, err); err != nil {
+			return nil, err
+		}
+		all = append(all, slices.Repeat([]fsm.Proposal{p}, int(times))...)
+	}
+	return all, nil
+}

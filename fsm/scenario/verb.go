@@ -145,11 +145,12 @@ func verbNamed(name string) (verb, error) {
 	if name == bareVerb {
 		return verb{}, errBare
 	}
+	all := verbs()
+	if i := slices.IndexFunc(all, func(v verb) bool { return v.name == name }); i >= 0 {
+		return all[i], nil
+	}
 	var known []string
-	for _, v := range verbs() {
-		if v.name == name {
-			return v, nil
-		}
+	for _, v := range all {
 		known = append(known, v.name)
 	}
 	return verb{}, fmt.Errorf("%s is not a verb: want one of %s, %s or %s", name, strings.Join(known, ", "), batchVerb, bareVerb)

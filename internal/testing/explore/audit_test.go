@@ -2,7 +2,6 @@ package explore
 
 import (
 	"math/rand/v2"
-	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -65,11 +64,11 @@ func audit(t *testing.T, m *machine, r *rand.Rand) int {
 			kept = real.Fork()
 		case useBackup:
 			real = kept.Fork()
-			require.Equal(t, fsm.Accepted, through(t, real, w.build(w.shapeOf(real), action{kind: doRestore, a: now.restored})).Reason)
+			require.Equal(t, fsm.Accepted, through(t, real, w.script(w.shapeOf(real), doRestore.with(now.restored))).Reason)
 			require.Equal(t, canonOf(next.at.shape), canonOf(w.shapeOf(real)), "after a restore")
 		}
 		if e != nil {
-			v = through(t, real, w.build(w.shapeOf(real), a))
+			v = through(t, real, w.script(w.shapeOf(real), a))
 			w.forgetFailures(concrete{state: real})
 			compared++
 			require.Equal(t, e.verdict, v.Reason)
@@ -115,10 +114,13 @@ func (n numbers) check(t *testing.T, sh *shape, generation uint8) {
 }
 
 // through encodes, decodes and applies a command, as a server does.
-func through(t *testing.T, s *fsm.State, request scriptedCommand) fsm.Verdict {
+func through(t *testing.T, s *fsm.State, script string) fsm.Verdict {
 	t.Helper()
 	meta := s.Meta()
-	proposals := slices.Repeat([]fsm.Proposal{{Term: meta.Term, Command: request.command, Request: request.request}}, max(request.times, 1))
+	proposals := concrete{state: s}.parse(script)
+	for i := range proposals {
+		proposals[i].Term = meta.Term
+	}
 	data, err := logcodec.AppendEntry(nil, proposals)
 	require.NoError(t, err)
 	entry, err := logcodec.DecodeEntry(meta.Index+1, meta.Term, data)

@@ -2,6 +2,7 @@ package explore
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/weir-project/weir/fsm"
@@ -9,10 +10,11 @@ import (
 
 // barrierDef is a barrier in a world's source. Every dispatcher that it affects blocks at its position.
 type barrierDef struct {
-	at   fsm.Position
-	spec fsm.BarrierSpec
-	// args is spec in script syntax.
-	args string
+	at fsm.Position
+	// tables are those of a schema change, as SCHEMA.NAME. A sync point has none, and affects all.
+	tables []string
+	// effects are the tables that a schema change drops and adds, in script syntax.
+	effects string
 	// before and after are the track indexes on either side of the barrier.
 	before, after uint8
 }
@@ -44,20 +46,14 @@ func (w *World) trackIndex(p fsm.Position) int {
 	return -1
 }
 
+func (e *barrierDef) affectsTrigger() bool { return e.tables == nil || e.effects != "" }
+
 // affects reports whether a table's dispatchers block at the barrier.
 func (e *barrierDef) affects(t *tableShape) bool {
-	switch {
-	case t.Trigger:
-		return e.spec.TriggerTakesPart()
-	case e.spec.Influence == fsm.InfluenceAll:
-		return true
+	if t.Trigger {
+		return e.affectsTrigger()
 	}
-	for _, ref := range e.spec.Tables {
-		if ref.Schema == t.Schema && ref.Name == t.Name {
-			return true
-		}
-	}
-	return false
+	return e.tables == nil || slices.Contains(e.tables, t.Schema+"."+t.Name)
 }
 
 // blockingBarrier returns the index of the barrier that blocks a table's dispatcher at a track index, or -1.
@@ -90,11 +86,6 @@ func (sh *shape) barrier(e *barrierDef) *fsm.Barrier {
 	return nil
 }
 
-// key returns the barrier's key in the changefeed's current run.
-func (sh *shape) key(e *barrierDef) fsm.BarrierKey {
-	return fsm.BarrierKey{Changefeed: sh.feeds[0].ID, Run: sh.feeds[0].Run, At: e.at}
-}
-
 func (e *barrierDef) name() string { return fmt.Sprintf("%s@%d", e.at.Stage, e.at.TS) }
 
 // earlier returns the predecessor that the trigger reports for e: the last barrier that it took part in, or the start
@@ -102,105 +93,69 @@ func (e *barrierDef) name() string { return fmt.Sprintf("%s@%d", e.at.Stage, e.a
 func (w *World) earlier(e *barrierDef) fsm.Position {
 	at := w.Track[0]
 	for i := range w.Barriers {
-		if before := &w.Barriers[i]; before.at.Less(e.at) && before.spec.TriggerTakesPart() {
+		if before := &w.Barriers[i]; before.at.Less(e.at) && before.affectsTrigger() {
 			at = before.at
 		}
 	}
 	return at
 }
 
-// buildBarrierReport builds a barrier report for one placement.
-func (w *World) buildBarrierReport(sh *shape, a action) scriptedCommand {
-	row, e, what := &sh.rows[a.a], &w.Barriers[a.b], fsm.BarrierReportKind(a.c)
-	r := w.barrierReport(sh, e, what, &sh.tabs[row.table])
-	r.Pairs = []fsm.Pair{{Dispatcher: row.ID, Epoch: row.Epoch}}
-	name := w.nodeName(row.node)
-	return scriptedCommand{
-		command: &fsm.ReportBarrier{Node: name, Incarnation: row.Incarnation, Reports: []fsm.BarrierReport{r}},
-		line:    w.barrierLine(sh, row.node, &r, e, fmt.Sprintf("%s@%s", dispatcherName(row.ID), row.Epoch)),
-	}
-}
-
-// buildBarrierReportAll builds a barrier report for a node's running set, excluding the trigger.
-func (w *World) buildBarrierReportAll(sh *shape, a action) scriptedCommand {
-	e, what := &w.Barriers[a.b], fsm.BarrierReportKind(a.c)
-	r := w.barrierReport(sh, e, what, nil)
-	r.All, r.SetHash = true, sh.nodes[a.a].setHash
-	return scriptedCommand{
-		command: &fsm.ReportBarrier{
-			Node: w.nodeName(int(a.a)), Incarnation: sh.nodes[a.a].incarnation, Reports: []fsm.BarrierReport{r},
-		},
-		line: w.barrierLine(sh, int(a.a), &r, e, "all"),
-	}
-}
-
-func (w *World) barrierReport(sh *shape, e *barrierDef, what fsm.BarrierReportKind, t *tableShape) fsm.BarrierReport {
-	r := fsm.BarrierReport{Key: sh.key(e), What: what}
-	if b := sh.barrier(e); b != nil && what != fsm.BarrierReportWaiting && what != fsm.BarrierReportPassed {
-		r.Permission = b.Permission
-	}
-	if what == fsm.BarrierReportWaiting {
-		r.Spec = e.spec
-		if t != nil && t.Trigger {
-			r.Earlier = w.earlier(e)
+// trackScript returns a command about the barriers or the watermark on the track.
+func (w *World) trackScript(sh *shape, a action) string {
+	//exhaustive:ignore
+	switch a.kind {
+	case doBarrierReport:
+		row, e := &sh.rows[a.dispatcher()], &w.Barriers[a.barrier()]
+		line := e.say(w.sender(sh, row.node), a.barrierReport(), row.under(row.Epoch))
+		if a.barrierReport() == fsm.BarrierReportWaiting && sh.tabs[row.table].Trigger {
+			line += " earlier=" + w.earlier(e).String()
 		}
+		return line
+	case doBarrierAll:
+		return w.Barriers[a.barrier()].say(w.sender(sh, a.node()), a.barrierReport(), "all")
+	case doBarrierStale:
+		var lines []string
+		for i := range w.Barriers {
+			for what := fsm.BarrierReportWaiting; what <= fsm.BarrierReportUnknown; what++ {
+				e := &w.Barriers[i]
+				lines = append(lines, e.say(w.sender(sh, a.node()), what, sh.stalePlacements(a.node(), e, what)))
+			}
+		}
+		return strings.Join(lines, "\n")
+	case doDecide:
+		return fmt.Sprintf("decide %s %s %s", feedName, w.Barriers[a.index()].name(), a.decision())
 	}
-	return r
-}
-
-func (w *World) barrierLine(sh *shape, node int, r *fsm.BarrierReport, e *barrierDef, targets string) string {
-	line := fmt.Sprintf("say %s#%s %s %s %s %s", w.nodeName(node), sh.nodes[node].incarnation, r.What, feedName, e.name(), targets)
-	if r.Permission != 0 {
-		line += fmt.Sprintf(" perm=%d", r.Permission)
-	}
-	if r.Earlier != (fsm.Position{}) {
-		line += " earlier=" + r.Earlier.String()
-	}
-	if r.What == fsm.BarrierReportWaiting && e.args != "" {
-		line += " " + e.args
+	to := w.watermarks()[a.index()] // with its stage, because a bare 0 stands for no position
+	line := fmt.Sprintf("checkpoint %s to=%[2]d/%[3]s *=%[2]d/%[3]s", feedName, to.TS, to.Stage)
+	if a.kind == doAdvanceStale {
+		line += fmt.Sprintf(" wrong=%s,%s,%s", w.nodeName(0), w.nodeName(1), w.nodeName(2))
 	}
 	return line
 }
 
-// buildStaleBarrierReports builds every barrier report from a node that must be ignored: for old epochs, for other nodes'
-// placements, and write results from dispatchers without the write permission.
-func (w *World) buildStaleBarrierReports(sh *shape, a action) scriptedCommand {
-	n := &sh.nodes[a.a]
-	m := &fsm.ReportBarrier{Node: w.nodeName(int(a.a)), Incarnation: n.incarnation}
-	var lines []string
-	for i := range w.Barriers {
-		e := &w.Barriers[i]
-		for what := fsm.BarrierReportWaiting; what <= fsm.BarrierReportUnknown; what++ {
-			r := w.barrierReport(sh, e, what, nil)
-			for d := range sh.rows {
-				row := &sh.rows[d]
-				r.Pairs = append(r.Pairs, fsm.Pair{Dispatcher: row.ID, Epoch: sh.staleEpoch(row)})
-				b := sh.barrier(e)
-				other := row.node != int(a.a)
-				aboutWrite := what != fsm.BarrierReportWaiting && what != fsm.BarrierReportPassed
-				notWriter := aboutWrite && (b == nil || b.Writer != row.ID || b.WriterEpoch != row.Epoch)
-				if row.placed() && (other || notWriter) {
-					r.Pairs = append(r.Pairs, fsm.Pair{Dispatcher: row.ID, Epoch: row.Epoch})
-				}
-			}
-			m.Reports = append(m.Reports, r)
-			var targets []string
-			for _, p := range r.Pairs {
-				targets = append(targets, fmt.Sprintf("%s@%s", dispatcherName(p.Dispatcher), p.Epoch))
-			}
-			lines = append(lines, w.barrierLine(sh, int(a.a), &r, e, strings.Join(targets, " ")))
-		}
+// say returns a report about the barrier. The script's defaults supply the current permission and the hash of a running set.
+func (e *barrierDef) say(sender string, what fsm.BarrierReportKind, placements string) string {
+	line := fmt.Sprintf("say %s %s %s %s %s", sender, what, feedName, e.name(), placements)
+	if what == fsm.BarrierReportWaiting && e.tables != nil {
+		line += strings.TrimRight(" sql=change tables="+strings.Join(e.tables, ",")+" "+e.effects, " ")
 	}
-	return scriptedCommand{command: m, line: strings.Join(lines, "\n")}
+	return line
 }
 
-func (w *World) buildDecide(sh *shape, a action) scriptedCommand {
-	e, d := &w.Barriers[a.a], fsm.BarrierDecision(a.b)
-	m := &fsm.DecideBarrier{Key: sh.key(e), Decision: d}
-	if b := sh.barrier(e); b != nil {
-		m.Permission = b.Permission
+// stalePlacements lists the placements for which a node's report must be ignored: those with old epochs, those of other nodes, and for
+// the result of a write, those without the permission.
+func (sh *shape) stalePlacements(node int, e *barrierDef, what fsm.BarrierReportKind) string {
+	var all []string
+	b, aboutWrite := sh.barrier(e), what != fsm.BarrierReportWaiting && what != fsm.BarrierReportPassed
+	for d := range sh.rows {
+		row := &sh.rows[d]
+		all = append(all, row.under(sh.staleEpoch(row)))
+		isWriter := b != nil && b.Writer == row.ID && b.WriterEpoch == row.Epoch
+		if row.placed() && (row.node != node || aboutWrite && !isWriter) {
+			all = append(all, row.under(row.Epoch))
+		}
 	}
-	return scriptedCommand{command: m, line: fmt.Sprintf("decide %s %s %s", feedName, e.name(), d)}
+	return strings.Join(all, " ")
 }
 
 // watermarks lists the positions that the watermark can have.
@@ -213,22 +168,4 @@ func (w *World) watermarks() []fsm.Position {
 		all[i] = fsm.At(uint64(i))
 	}
 	return all
-}
-
-// buildAdvance builds a command that advances the watermark to a track position, with a minimum for every running set.
-func (w *World) buildAdvance(sh *shape, a action) scriptedCommand {
-	feed, to := &sh.feeds[0], w.watermarks()[a.a]
-	m := &fsm.AdvanceCheckpoint{Changefeed: feed.ID, Run: feed.Run, To: to}
-	for _, c := range sh.runningSets {
-		hash := c.hash
-		if a.kind == doAdvanceStale {
-			hash++
-		}
-		m.Nodes = append(m.Nodes, fsm.NodeMinimum{Incarnation: c.inc, SetHash: hash, Minimum: to})
-	}
-	line := fmt.Sprintf("checkpoint %s to=%s *=%s", feedName, to, to)
-	if a.kind == doAdvanceStale {
-		line += fmt.Sprintf(" wrong=%s,%s,%s", w.nodeName(0), w.nodeName(1), w.nodeName(2))
-	}
-	return scriptedCommand{command: m, line: line}
 }

@@ -17,14 +17,13 @@ func violation(rule, format string, args ...any) error {
 // apply runs an action on a fork of the real state machine and checks the result. Requires at.mu.
 func (m *machine) apply(at *fsmState, a action) *edge {
 	w := m.world
-	request := w.build(at.shape, a)
 	c := concrete{state: at.state.Fork()}
-	p := fsm.Proposal{Command: request.command, Request: request.request}
-	v := c.repeat(p, request.times)
+	proposals := c.parse(w.script(at.shape, a))
+	v := c.apply(proposals...)
 	m.applied.Add(1)
 	e := &edge{verdict: v.Reason, reports: v.Reports, rejected: len(v.RefusedNames)}
 	if a.kind == doRepeat {
-		m.repeated(c, p, v, e)
+		m.repeated(c, proposals[0], v, e)
 		return e
 	}
 	w.forgetFailures(c)
@@ -43,7 +42,7 @@ func (m *machine) apply(at *fsmState, a action) *edge {
 // repeated retries a request, and checks that it returns the original verdict and changes nothing.
 func (m *machine) repeated(c concrete, p fsm.Proposal, first fsm.Verdict, e *edge) {
 	before := m.world.shapeOf(c.state)
-	again := c.apply(p)[0]
+	again := c.apply(p)
 	if !again.Replayed || again.Reason != first.Reason || again.Facts != first.Facts {
 		e.err = violation("one request takes effect once", "the first verdict was %s, the second %s", first.Reason, again.Reason)
 	}
@@ -98,7 +97,7 @@ func checkEnds(before *shape, a action, e *edge) error {
 		if !row.placed() || e.kept[i] {
 			continue
 		}
-		byNode := a.kind == doReport && a.dispatcher() == i && fsm.ReportKind(a.b) != fsm.ReportRunning
+		byNode := a.kind == doReport && a.dispatcher() == i && a.report() != fsm.ReportRunning
 		withNode := a.ends() && a.node() == row.node
 		if !byNode && !withNode {
 			return violation("a placement ends by its node's report or with its node", "dispatcher %d under %s", row.ID, row.Epoch)
@@ -164,7 +163,7 @@ func (a action) reportsPosition(d int, row *rowShape) bool {
 	//exhaustive:ignore
 	switch a.kind {
 	case doReport:
-		return a.dispatcher() == d && a.c != 0
+		return a.dispatcher() == d && a.position() != 0
 	case doBarrierReport, doArrive:
 		return a.dispatcher() == d
 	case doBarrierAll, doGoodbye:

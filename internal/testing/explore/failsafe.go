@@ -1,7 +1,6 @@
 package explore
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/weir-project/weir/fsm"
@@ -46,14 +45,10 @@ func (c *canon) stragglers(sh *shape) {
 func forgettable(sh *shape) (all []action) {
 	for i, s := range sh.stragglers {
 		if !s.working {
-			all = append(all, action{kind: doForget, a: uint8(i)})
+			all = append(all, doForget.with(uint8(i)))
 		}
 	}
 	return all
-}
-
-func buildForget(s *stragglerShape) scriptedCommand {
-	return scriptedCommand{command: &fsm.Goodbye{Node: s.Node, Incarnation: s.Incarnation}, line: fmt.Sprintf("goodbye %s#%s", s.Node, s.Incarnation)}
 }
 
 // claim makes the store reject the expired incarnations, whose tokens are lower.

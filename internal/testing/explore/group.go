@@ -69,74 +69,56 @@ const fatalMarker = math.MaxUint8
 
 // fatalStop returns the report that a dispatcher has stopped with a fatal error.
 func fatalStop(dispatcher uint8) action {
-	return action{kind: doReport, a: dispatcher, b: uint8(fsm.ReportStopped), c: fatalMarker}
+	return doReport.with(dispatcher, uint8(fsm.ReportStopped), fatalMarker)
 }
 
 // hasFatalErrors reports whether workers report them. A world in which shards work leaves them out, unless it can resume a parked shard.
 func (w *World) hasFatalErrors() bool { return w.Workers > 0 && (w.Work == 0 || w.allows(doResume)) }
 
-func (a action) isFatalStop() bool { return a.kind == doReport && a.c == fatalMarker }
-
-func (w *World) groupCreation() scriptedCommand {
+func (w *World) groupCreation() string {
 	if w.Resizable {
-		return scriptedCommand{command: &fsm.CreateGroup{Name: feedName, Count: 1}, line: "create-group " + feedName + " count=1"}
+		return "create-group " + feedName + " count=1"
 	}
-	m := &fsm.CreateGroup{Name: feedName}
+	var names []string
 	for _, shard := range w.First {
-		m.Shards = append(m.Shards, shard.Name)
+		names = append(names, shard.Name)
 	}
-	return scriptedCommand{command: m, line: "create-group " + feedName + " shards=" + strings.Join(m.Shards, ",")}
+	return "create-group " + feedName + " shards=" + strings.Join(names, ",")
 }
 
-// buildForGroup returns false if the world has no group, or if the action is the same for a group as for a changefeed.
-func (w *World) buildForGroup(sh *shape, a action) (scriptedCommand, bool) {
-	var c scriptedCommand
-	switch {
-	case w.Workers == 0:
-	case a.kind == doPause:
-		c = scriptedCommand{command: &fsm.PauseGroup{Name: feedName}, line: "pause-group " + feedName}
-	case a.kind == doResume && len(sh.feeds) > 0 && sh.feeds[0].Status == fsm.ChangefeedRunning:
-		c = scriptedCommand{command: &fsm.ResumeGroup{Name: feedName, Failed: true}, line: "resume-group " + feedName + " failed=true"}
-	case a.kind == doResume:
-		c = scriptedCommand{command: &fsm.ResumeGroup{Name: feedName}, line: "resume-group " + feedName}
-	case a.kind == doAddTable:
-		name := w.Tables[a.table()].Name
-		c.command = &fsm.ChangeShards{Group: feedName, Add: []string{name}}
-		c.line = "change-shards " + feedName + " add=" + name
-	case a.kind == doDropTable:
-		name := sh.tabs[a.table()].Name
-		c.command = &fsm.ChangeShards{Group: feedName, Remove: []string{name}}
-		c.line = "change-shards " + feedName + " remove=" + name
-	case a.kind == doWarm:
-		c = buildWarm(&sh.ops[a.operator()], a.child(), fsm.ReportWarm)
-	case a.kind == doFailWarmUp:
-		c = buildWarm(&sh.ops[a.operator()], a.child(), fsm.ReportStartFailed)
-	case a.kind == doHandOver:
-		id := sh.ops[a.operator()].ID
-		c = scriptedCommand{command: &fsm.HandOver{Op: id}, line: fmt.Sprintf("hand-over %v", id)}
-	case a.kind == doForget:
-		c = buildForget(&sh.stragglers[a.straggler()])
-	case a.kind == doReshard:
-		c = w.buildReshard(sh, a.node())
-	case a.kind == doResize:
-		c.command = &fsm.ResizeGroup{Name: feedName, Count: a.shardCount()}
-		c.line = fmt.Sprintf("resize-group %s count=%d", feedName, a.shardCount())
-	case a.kind == doRemoveGroup:
-		c = scriptedCommand{command: &fsm.RemoveGroup{Name: feedName}, line: "remove-group " + feedName}
-	case a.isFatalStop():
-		c = w.buildFatalStop(&sh.rows[a.dispatcher()])
+// groupScript returns "" if the world has no group, or if the action is the same for a group as for a changefeed.
+func (w *World) groupScript(sh *shape, a action) string {
+	if w.Workers == 0 {
+		return ""
+	}
+	//exhaustive:ignore
+	switch a.kind {
+	case doPause:
+		return "pause-group " + feedName
+	case doResume:
+		isRunning := len(sh.feeds) > 0 && sh.feeds[0].Status == fsm.ChangefeedRunning
+		return fmt.Sprintf("resume-group %s failed=%t", feedName, isRunning)
+	case doAddTable:
+		return "change-shards " + feedName + " add=" + w.Tables[a.table()].Name
+	case doDropTable:
+		return "change-shards " + feedName + " remove=" + sh.tabs[a.table()].Name
+	case doWarm:
+		return warmUpScript(&sh.ops[a.operator()], a.child(), fsm.ReportWarm)
+	case doFailWarmUp:
+		return warmUpScript(&sh.ops[a.operator()], a.child(), fsm.ReportStartFailed)
+	case doHandOver:
+		return "hand-over " + sh.ops[a.operator()].ID.String()
+	case doForget:
+		return fmt.Sprintf("goodbye %s#%s", sh.stragglers[a.index()].Node, sh.stragglers[a.index()].Incarnation)
+	case doReshard:
+		return w.reshardScript(sh, a.node())
+	case doResize:
+		return fmt.Sprintf("resize-group %s count=%d", feedName, a.index()+1)
+	case doRemoveGroup:
+		return "remove-group " + feedName
 	default:
-		return w.buildForGroupBarrier(sh, a)
+		return w.groupBarrierScript(sh, a)
 	}
-	return c, c.command != nil
-}
-
-func (w *World) buildFatalStop(row *rowShape) scriptedCommand {
-	c := reportOf(w.nodeName(row.node), row.Incarnation, fsm.PlacementReport{
-		Dispatcher: row.ID, Epoch: row.Epoch, What: fsm.ReportStopped, Fatal: true,
-	})
-	c.line += " fatal=true"
-	return c
 }
 
 // checkGroup checks that shards run only on the group's workers, and that a report about one shard stops no other.

@@ -124,7 +124,7 @@ func (w *World) groupBarrierChoices(sh *shape, k kind) (all []action) {
 	}
 	for d := range sh.rows {
 		if sh.rows[d].HasRun {
-			all = append(all, action{kind: k, a: uint8(d)})
+			all = append(all, k.with(uint8(d)))
 		}
 	}
 	return all
@@ -146,81 +146,56 @@ func (w *World) forgetFailures(c concrete) []string {
 	if failing == nil {
 		return nil
 	}
-	c.apply(fsm.Proposal{Command: &fsm.ResumeGroup{Name: feedName, Shards: failing}})
-	return []string{"resume-group " + feedName + " shards=" + strings.Join(failing, ",")}
+	line := "resume-group " + feedName + " shards=" + strings.Join(failing, ",")
+	c.run(line)
+	return []string{line}
 }
 
-func barrierName(number uint8) string { return fmt.Sprintf("b%d", number) }
-
-// buildForGroupBarrier returns false if the action is not about a group's barrier.
-func (w *World) buildForGroupBarrier(sh *shape, a action) (c scriptedCommand, ok bool) {
-	next := barrierName(sh.newestBarrier() + 1)
-	switch {
-	case w.GroupBarriers == 0:
-	case a.kind == doRequestBarrier:
-		m := &fsm.RequestBarrier{Group: feedName, Name: next, Checkpoint: w.Checkpoints}
-		c = scriptedCommand{command: m, line: fmt.Sprintf("request-barrier %s %s checkpoint=%t", feedName, next, m.Checkpoint)}
-	case a.kind == doCancelBarrier:
-		m := &fsm.CancelBarrier{Group: feedName, Name: barrierName(sh.newestBarrier()), Force: a.a == 1}
-		c = scriptedCommand{command: m, line: fmt.Sprintf("cancel-barrier %s %s force=%t", feedName, m.Name, m.Force)}
-	case a.kind == doBarrierStale:
-		c = w.buildShardReports(sh, a.node(), sh.staleShardReports(a.node())...)
-	case a.kind == doFindBarrier || a.kind == doArrive || a.kind == doActed:
+// groupBarrierScript returns "" if the action is not about a group's barrier.
+func (w *World) groupBarrierScript(sh *shape, a action) string {
+	//exhaustive:ignore
+	switch a.kind {
+	case doRequestBarrier:
+		return fmt.Sprintf("request-barrier %s b%d checkpoint=%t", feedName, sh.newestBarrier()+1, w.Checkpoints)
+	case doCancelBarrier:
+		return fmt.Sprintf("cancel-barrier %s b%d force=%t", feedName, sh.newestBarrier(), a.withForce())
+	case doBarrierStale:
+		return sh.staleShardReports(w.sender(sh, a.node()), a.node())
+	case doFindBarrier, doArrive, doActed:
 		row := &sh.rows[a.dispatcher()]
-		c = w.buildShardReports(sh, row.node, sh.shardReport(a, fsm.Pair{Dispatcher: row.ID, Epoch: row.Epoch}))
+		return sh.shardReport(w.sender(sh, row.node), a, row.under(row.Epoch))
+	default:
+		return ""
 	}
-	return c, c.command != nil
 }
 
-func (sh *shape) shardReport(a action, p fsm.Pair) fsm.BarrierReport {
-	r := fsm.BarrierReport{Pairs: []fsm.Pair{p}}
-	if a.kind == doFindBarrier {
-		r.What, r.Name = fsm.BarrierReportFound, barrierName(sh.newestBarrier()+1)
-		return r
+func (sh *shape) shardReport(sender string, a action, placement string) string {
+	//exhaustive:ignore
+	switch a.kind {
+	case doFindBarrier:
+		return fmt.Sprintf("find-barrier %s b%d %s", sender, sh.newestBarrier()+1, placement)
+	case doArrive:
+		return fmt.Sprintf("arrive %s %s %d %s values=%s", sender, feedName, a.barrier(), placement, a.counters())
+	default:
+		return fmt.Sprintf("say %s written %s ddl@%d %s perm=%d", sender, feedName, a.barrier(), placement, sh.groupBarrier(a.barrier()).Permission)
 	}
-	r.Key = sh.feeds[0].BarrierKey(uint64(a.b))
-	if a.kind == doArrive {
-		r.What, r.Values = fsm.BarrierReportWaiting, []string{counters(a.c).String()}
-	} else {
-		r.What, r.Permission = fsm.BarrierReportWritten, sh.groupBarrier(a.b).Permission
-	}
-	return r
 }
 
 // staleShardReports returns every report from a node that must be ignored: for old epochs, for other nodes' placements, and the
 // results of actions without the permission.
-func (sh *shape) staleShardReports(node int) (all []fsm.BarrierReport) {
-	number := sh.newestBarrier()
+func (sh *shape) staleShardReports(sender string, node int) string {
+	var lines []string
 	for d := range sh.rows {
 		row := &sh.rows[d]
 		for _, k := range [...]kind{doArrive, doActed, doFindBarrier} {
-			a := action{kind: k, b: number}
-			all = append(all, sh.shardReport(a, fsm.Pair{Dispatcher: row.ID, Epoch: sh.staleEpoch(row)}))
+			a := k.with(uint8(d), sh.newestBarrier())
+			lines = append(lines, sh.shardReport(sender, a, row.under(sh.staleEpoch(row))))
 			if row.placed() && (row.node != node || k == doActed && row.write == 0) {
-				all = append(all, sh.shardReport(a, fsm.Pair{Dispatcher: row.ID, Epoch: row.Epoch}))
+				lines = append(lines, sh.shardReport(sender, a, row.under(row.Epoch)))
 			}
 		}
 	}
-	return all
-}
-
-func (w *World) buildShardReports(sh *shape, node int, reports ...fsm.BarrierReport) scriptedCommand {
-	m := &fsm.ReportBarrier{Node: w.nodeName(node), Incarnation: sh.nodes[node].incarnation, Reports: reports}
-	from, lines := fmt.Sprintf("%s#%s", m.Node, m.Incarnation), make([]string, len(reports))
-	for i := range reports {
-		r := &reports[i]
-		pair := fmt.Sprintf("%s@%s", dispatcherName(r.Pairs[0].Dispatcher), r.Pairs[0].Epoch)
-		//exhaustive:ignore
-		switch r.What {
-		case fsm.BarrierReportFound:
-			lines[i] = fmt.Sprintf("find-barrier %s %s %s", from, r.Name, pair)
-		case fsm.BarrierReportWaiting:
-			lines[i] = fmt.Sprintf("arrive %s %s %d %s values=%s", from, feedName, r.Key.At.TS, pair, r.Values[0])
-		default:
-			lines[i] = fmt.Sprintf("say %s written %s ddl@%d %s perm=%d", from, feedName, r.Key.At.TS, pair, r.Permission)
-		}
-	}
-	return scriptedCommand{command: m, line: strings.Join(lines, "\n")}
+	return strings.Join(lines, "\n")
 }
 
 // checkArrivals checks that when the arrivals become final, each shard has exactly one, from its current placement. They never

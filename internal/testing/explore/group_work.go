@@ -82,17 +82,17 @@ func (s *state) encodeWork(w *World, c []byte) []byte {
 // shardReportActions appends the reports that a current placement has sent about barriers.
 func (r *record) shardReportActions(buf []action) []action {
 	if r.shard.arrivedAt != 0 {
-		buf = append(buf, action{kind: doArrive, a: uint8(r.row), b: r.shard.arrivedAt, c: uint8(r.shard.value)})
+		buf = append(buf, doArrive.with(uint8(r.row), r.shard.arrivedAt, uint8(r.shard.value)))
 	}
 	if number := cmp.Or(r.shard.actsAt, r.shard.arrivedAt); number != 0 && r.barrier == wrote {
-		buf = append(buf, action{kind: doActed, a: uint8(r.row), b: number})
+		buf = append(buf, doActed.with(uint8(r.row), number))
 	}
 	return buf
 }
 
 // shardActions appends the local steps of a running shard. It can stop at any time, which interrupts its action.
 func (t *stepper) shardActions(s *state, r *record, i, j uint8, buf []action) []action {
-	step := func(k kind, c uint8) { buf = append(buf, action{kind: k, a: i, b: j, c: c}) }
+	step := func(k kind, c uint8) { buf = append(buf, k.with(i, j, c)) }
 	step(nodeStops, 0)
 	if t.world.Checkpoints {
 		t.checkpointSteps(s, r, i, step)
@@ -124,7 +124,7 @@ func (s *state) shardStep(r *record, a action) {
 	//exhaustive:ignore
 	switch a.kind {
 	case nodeWorks:
-		s.done[a.c]++
+		s.done[a.cell()]++
 	case nodeArrives:
 		number := s.at.shape.newestBarrier()
 		r.shard = shardRecord{waitsAt: number, arrivedAt: number, value: s.counters(r.cells)}
@@ -165,9 +165,9 @@ func (s *state) hearResult(a action, e *edge) bool {
 	if a.kind != doArrive && a.kind != doActed {
 		return false
 	}
-	r, answer := s.recordOf(int8(a.a)), e.reports[0]
+	r, answer := s.recordOf(int8(a.dispatcher())), e.reports[0]
 	hasEnded := answer == fsm.BarrierPass || answer == fsm.BarrierCanceled || answer == fsm.BarrierForget
-	if !hasEnded || r.phase != running || r.shard.waitsAt != a.b || r.barrier == writes {
+	if !hasEnded || r.phase != running || r.shard.waitsAt != a.barrier() || r.barrier == writes {
 		return false
 	}
 	r.leaveBarrier()
@@ -178,7 +178,7 @@ func (s *state) hearResult(a action, e *edge) bool {
 // shards report nothing.
 func (t *stepper) shardWatermarkActions(s *state, buf []action) []action {
 	sh, least := s.at.shape, t.world.Work
-	if len(sh.runningSets) == 0 && len(t.world.Tables) > 0 {
+	if !sh.hasRunningSet() && len(t.world.Tables) > 0 {
 		return buf // a leader proposes only a number that some shard has reported, and a new shard relies on that
 	}
 	for d := range sh.rows {
@@ -187,7 +187,7 @@ func (t *stepper) shardWatermarkActions(s *state, buf []action) []action {
 		}
 	}
 	for to := range least + 1 {
-		buf = append(buf, action{kind: doAdvance, a: to})
+		buf = append(buf, doAdvance.with(to))
 	}
 	return buf
 }

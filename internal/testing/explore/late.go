@@ -8,7 +8,6 @@ import (
 
 // lateTableWorld adds tables at a position beyond a schema change that names them.
 func lateTableWorld() *World {
-	ref := func(name string) fsm.TableRef { return fsm.TableRef{Schema: "public", Name: name} }
 	return &World{
 		Short: true,
 		Name:  "tables added beyond a schema change",
@@ -16,14 +15,8 @@ func lateTableWorld() *World {
 			"any time; at most 2 dispatchers with the trigger; one node, lost at any time",
 		Nodes: 1, Cells: []cell{whole("orders"), whole("items"), whole("")}, MaxDispatchers: 2,
 		Tables: []fsm.TableSpec{orders(), {Schema: "public", Name: "items"}}, AddAt: fsm.At(30),
-		Track: []fsm.Position{fsm.At(10), before20(), ddl20(), fsm.At(30)},
-		Barriers: []barrierDef{{
-			at: ddl20(), args: "tables=public.orders,public.items drop=public.orders add=public.items sql=replace",
-			spec: fsm.BarrierSpec{
-				Influence: fsm.InfluenceTables, Tables: []fsm.TableRef{ref("orders"), ref("items")},
-				Drop: []fsm.TableRef{ref("orders")}, Add: []fsm.TableSpec{{Schema: "public", Name: "items"}}, Statement: "replace",
-			},
-		}},
+		Track:    []fsm.Position{fsm.At(10), before20(), ddl20(), fsm.At(30)},
+		Barriers: []barrierDef{{at: ddl20(), tables: []string{"public.orders", "public.items"}, effects: "drop=public.orders add=public.items"}},
 		Requests: []kind{doAdd, doAddTable, doDropTable, doRegister},
 		Losses:   true,
 	}

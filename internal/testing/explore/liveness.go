@@ -20,11 +20,11 @@ func (t *stepper) progress(s *state, a action) bool {
 		nodeStarts, nodeToldStop, nodeBuilt, nodeAcked, nodeAdvances, nodeBegins, nodeWrites, nodePasses, nodeUnblocks:
 		return true
 	case doDecide: // an administrator eventually decides correctly
-		return fsm.BarrierDecision(a.b) != fsm.DecideSkip
+		return a.decision() != fsm.DecideSkip
 	case nodeFenced: // a fence takes effect
-		return s.at.shape.nodes[a.a].status == fsm.NodeStatusFenced
+		return s.at.shape.nodes[a.node()].status == fsm.NodeStatusFenced
 	case nodeStops: // as ordered, or after a barrier write with an unknown outcome
-		r := &s.nodes[a.a].records[a.b]
+		r := &s.nodes[a.node()].records[a.record()]
 		return r.row >= 0 && (s.at.shape.rows[r.row].Phase == fsm.Stopping || r.barrier == unsure)
 	default:
 		return false

@@ -44,33 +44,28 @@ func (w *World) cellsOfShard(keys fsm.ShardKeys) (set cells) {
 	return set
 }
 
-// buildReshard splits the only shard or merges the two. The first new shard goes to the target, and the other to the first node.
-func (w *World) buildReshard(sh *shape, target int) scriptedCommand {
-	m := &fsm.Reshard{Sources: []fsm.DispatcherID{sh.rows[0].ID}, Count: 2, Targets: []fsm.NodeName{w.nodeName(target), w.nodeName(0)}}
-	line := fmt.Sprintf("reshard %s count=2 targets=%s,%s", dispatcherName(m.Sources[0]), m.Targets[0], m.Targets[1])
+// reshardScript splits the only shard or merges the two. The first new shard goes to the target, and the other to the first node.
+func (w *World) reshardScript(sh *shape, target int) string {
 	if len(sh.rows) > 1 {
-		m.Sources, m.Count, m.Targets = append(m.Sources, sh.rows[1].ID), 1, m.Targets[:1]
-		line = fmt.Sprintf("reshard %s,%s count=1 targets=%s", dispatcherName(m.Sources[0]), dispatcherName(m.Sources[1]), m.Targets[0])
+		return fmt.Sprintf("reshard d%d,d%d count=1 targets=%s", sh.rows[0].ID, sh.rows[1].ID, w.nodeName(target))
 	}
-	return scriptedCommand{command: m, line: line}
+	return fmt.Sprintf("reshard d%d count=2 targets=%s,%s", sh.rows[0].ID, w.nodeName(target), w.nodeName(0))
 }
 
 // warmUps returns a report for each operator, and for each of its new shards.
 func warmUps(sh *shape, k kind) (all []action) {
 	for i := range sh.ops {
 		for child := range max(len(sh.ops[i].Children), 1) {
-			all = append(all, action{kind: k, a: uint8(i), b: uint8(child)})
+			all = append(all, k.with(uint8(i), uint8(child)))
 		}
 	}
 	return all
 }
 
-func buildWarm(op *fsm.Operator, child int, what fsm.ReportKind) scriptedCommand {
+func warmUpScript(op *fsm.Operator, child int, what fsm.ReportKind) string {
 	id, from := op.Dispatcher, fsm.Destination{Node: cmp.Or(op.To, op.From), Incarnation: cmp.Or(op.ToIncarnation, op.FromIncarnation)}
 	if op.IsReshard() {
 		id, from = op.Children[child].Dispatcher, op.Targets[child]
 	}
-	return reportOf(from.Node, from.Incarnation, fsm.PlacementReport{
-		Dispatcher: id, Epoch: fsm.Epoch(op.ID), What: what,
-	})
+	return fmt.Sprintf("report %s#%s %s d%d@%s", from.Node, from.Incarnation, what, id, op.ID)
 }

@@ -1,10 +1,6 @@
 package explore
 
-import (
-	"fmt"
-
-	"github.com/weir-project/weir/fsm"
-)
+import "github.com/weir-project/weir/fsm"
 
 // Backup and restore. A backup is taken at any time and restored repeatedly at later times. Processes of earlier generations
 // keep executing their orders until their leases lapse, which must happen before the new generation places anything. The
@@ -12,22 +8,6 @@ import (
 
 // backupName names the one backup of a world in scripts.
 const backupName = "before"
-
-// buildRestore begins a new generation from a backup that has already been restored a.a times.
-func buildRestore(sh *shape, a action) scriptedCommand {
-	m := &fsm.BeginGeneration{Generation: sh.meta.Generation + 1 + fsm.Generation(a.a), Cluster: "scenario", Why: fsm.GenerationRestore}
-	return scriptedCommand{command: m, line: fmt.Sprintf("begin-generation %d why=restore", m.Generation)}
-}
-
-// ticksToWait covers the hold after a restore, allowing for a term's first tick, which carries no time.
-const ticksToWait = fsm.HoldMS/fsm.MaxTickMS + 2
-
-func buildWait() scriptedCommand {
-	return scriptedCommand{
-		command: &fsm.Tick{ElapsedMS: fsm.MaxTickMS}, times: ticksToWait,
-		line: fmt.Sprintf("times=%d tick %d", ticksToWait, fsm.MaxTickMS),
-	}
-}
 
 // restoreActions appends the enabled cluster-wide actions.
 func (t *stepper) restoreActions(s *state, buf []action) []action {

@@ -65,14 +65,21 @@ func (s *search) newReplayer() (*replayer, error) {
 
 func (p *replayer) emit(line string) { p.lines = append(p.lines, line) }
 
+func (p *replayer) run(script string) {
+	p.emit(script)
+	concrete{state: p.real}.run(script)
+}
+
 // replay takes one step and appends it to the script.
 func (p *replayer) replay(a action) {
 	shape := p.world.shapeOf(p.real)
 	switch {
 	case a.kind <= lastCommand:
-		request := p.world.build(shape, a)
-		p.emit(request.line)
-		concrete{state: p.real}.repeat(fsm.Proposal{Command: request.command, Request: request.request}, request.times)
+		script := p.world.script(shape, a)
+		p.run(script)
+		if a.kind == doRepeat {
+			p.run(script)
+		}
 		p.lines = append(p.lines, p.world.forgetFailures(concrete{state: p.real})...)
 	case a.kind == takeBackup:
 		p.emit("backup " + backupName)
@@ -80,9 +87,7 @@ func (p *replayer) replay(a action) {
 	case a.kind == useBackup:
 		p.emit("restore " + backupName)
 		p.real = p.backup.Fork()
-		request := p.world.build(p.world.shapeOf(p.real), action{kind: doRestore, a: p.now.restored})
-		p.emit(request.line)
-		concrete{state: p.real}.repeat(fsm.Proposal{Command: request.command}, request.times)
+		p.run(p.world.script(p.world.shapeOf(p.real), doRestore.with(p.now.restored)))
 	default:
 		p.emit("# " + p.describe(shape, a))
 	}
@@ -95,7 +100,7 @@ func (p *replayer) replay(a action) {
 
 // describe returns the script comment for a node's local step.
 func (p *replayer) describe(sh *shape, a action) string {
-	name := p.world.nodeName(int(a.a))
+	name := p.world.nodeName(a.node())
 	//exhaustive:ignore
 	switch a.kind {
 	case nodeFenced:
@@ -116,11 +121,11 @@ func (p *replayer) describe(sh *shape, a action) string {
 
 // describeStep describes what a node does with one of its placements.
 func (p *replayer) describeStep(sh *shape, a action, name fsm.NodeName) string {
-	r := &p.now.nodes[a.a].records[a.b]
+	r := &p.now.nodes[a.node()].records[a.record()]
 	what := "a placement that has ended, of " + p.world.cellNames(r.cells)
 	if r.row >= 0 {
 		row := &sh.rows[r.row]
-		what = fmt.Sprintf("%s@%s", dispatcherName(row.ID), row.Epoch)
+		what = row.under(row.Epoch)
 	}
 	//exhaustive:ignore
 	switch a.kind {
@@ -137,7 +142,7 @@ func (p *replayer) describeStep(sh *shape, a action, name fsm.NodeName) string {
 	case nodeAdvances:
 		return fmt.Sprintf("%s writes rows in %s, up to %s", name, what, p.world.Track[r.at+1])
 	case nodeWorks:
-		return fmt.Sprintf("%s raises the counter of %s in %s", name, p.world.cellNames(1<<a.c), what)
+		return fmt.Sprintf("%s raises the counter of %s in %s", name, p.world.cellNames(1<<a.cell()), what)
 	case nodeArrives:
 		return fmt.Sprintf("%s arrives at the barrier in %s", name, what)
 	case nodeBegins:

@@ -11,27 +11,20 @@ import (
 // without bound, whereas ranks repeat, which makes the state space finite. A shape also retains the ids and epochs of one
 // representative state, for building commands.
 type shape struct {
-	meta        fsm.Meta
-	nodes       []nodeShape // by node index
-	feeds       []fsm.Changefeed
-	tabs        []tableShape
-	rows        []rowShape // by dispatcher id
-	ops         []fsm.Operator
-	open        []fsm.Barrier
-	finished    []fsm.Barrier // records of barriers that have ended
-	runningSets []runningSet
-	stragglers  []stragglerShape
-	writes      []fsm.BarrierOrder // the pending write orders
+	meta       fsm.Meta
+	nodes      []nodeShape // by node index
+	feeds      []fsm.Changefeed
+	tabs       []tableShape
+	rows       []rowShape // by dispatcher id
+	ops        []fsm.Operator
+	open       []fsm.Barrier
+	finished   []fsm.Barrier // records of barriers that have ended
+	stragglers []stragglerShape
+	writes     []fsm.BarrierOrder // the pending write orders
 	// groupBarriers are a group's barriers, newest first. The open one is also in open.
 	groupBarriers []groupBarrierShape
 	// onHold is set while placement is suspended after a restore, because nodes of earlier generations may still write.
 	onHold bool
-}
-
-// runningSet is the hash of the changefeed's dispatchers that one incarnation runs.
-type runningSet struct {
-	inc  fsm.Incarnation
-	hash uint64
 }
 
 // nodeShape is a node's row in the state machine.
@@ -41,8 +34,6 @@ type nodeShape struct {
 	lastTick    uint64
 	draining    bool
 	drained     bool
-	// setHash is the hash of the incarnation's running set.
-	setHash uint64
 	// barrierAction is that of a worker's order about its group's newest barrier.
 	barrierAction fsm.BarrierAction
 }
@@ -98,7 +89,6 @@ func (w *World) shapeOf(s *fsm.State) *shape {
 	for b := range s.BarrierRecords() {
 		sh.finished = append(sh.finished, b)
 	}
-	sh.readRunningSets(s)
 	slices.SortFunc(sh.finished, func(x, y fsm.Barrier) int { return x.Key.At.Compare(y.Key.At) })
 	for op := range s.Operators() {
 		sh.ops = append(sh.ops, op)
@@ -112,18 +102,6 @@ func (w *World) shapeOf(s *fsm.State) *shape {
 	w.readOrders(s, sh)
 	w.readGroupBarriers(s, sh)
 	return sh
-}
-
-func (sh *shape) readRunningSets(s *fsm.State) {
-	for i := range sh.feeds {
-		for inc := range s.RunningIncarnations(sh.feeds[i].ID) {
-			_, hash := s.RunningSet(sh.feeds[i].ID, inc)
-			sh.runningSets = append(sh.runningSets, runningSet{inc, hash})
-			if n := sh.nodeOf(inc); n >= 0 {
-				sh.nodes[n].setHash = hash
-			}
-		}
-	}
 }
 
 // readOrders records each placement's barrier orders.
@@ -226,4 +204,9 @@ func nodeIndex(name fsm.NodeName) int {
 		return int(digit[0] - '1')
 	}
 	return -1
+}
+
+// hasRunningSet reports whether any node has confirmed a start, and so reports a minimum position.
+func (sh *shape) hasRunningSet() bool {
+	return slices.ContainsFunc(sh.rows, func(row rowShape) bool { return row.placed() && row.HasRun })
 }

@@ -17,10 +17,10 @@ func (t *stepper) actions(s *state, buf []action) []action {
 	for i := range t.world.Nodes {
 		n := &s.nodes[i]
 		if n.late != 0 && t.world.Node.AckRejected {
-			buf = append(buf, action{kind: nodeRevived, a: uint8(i)})
+			buf = append(buf, nodeRevived.with(uint8(i)))
 		}
 		if n.sent != 0 {
-			buf = append(buf, action{kind: nodeLands, a: uint8(i)})
+			buf = append(buf, nodeLands.with(uint8(i)))
 		}
 		if !n.registered {
 			continue
@@ -47,13 +47,13 @@ func (t *stepper) leaseActions(s *state, i uint8, buf []action) []action {
 	}
 	fenced := s.at.shape.nodes[i].status == fsm.NodeStatusFenced
 	if !n.fenced && (t.world.losable(int(i)) || fenced) {
-		buf = append(buf, action{kind: nodeFenced, a: i})
+		buf = append(buf, nodeFenced.with(i))
 		if n.writing() {
-			buf = append(buf, action{kind: nodeFenced, a: i, b: 1})
+			buf = append(buf, nodeFenced.with(i, 1))
 		}
 	}
 	if n.fenced || t.world.Node.LateFence {
-		buf = append(buf, action{kind: doExpire, a: i}, action{kind: doGoodbye, a: i})
+		buf = append(buf, doExpire.with(i), doGoodbye.with(i))
 	}
 	return buf
 }
@@ -62,14 +62,14 @@ func (t *stepper) leaseActions(s *state, i uint8, buf []action) []action {
 // complete once the process has no writes in flight.
 func (t *stepper) exitActions(n *node, i uint8, buf []action) []action {
 	if !n.fenced {
-		buf = append(buf, action{kind: nodeExits, a: i})
+		buf = append(buf, nodeExits.with(i))
 	}
 	if !n.fenced && !t.world.Node.FalseProof {
 		return buf
 	}
-	buf = append(buf, action{kind: doSucceed, a: i}, action{kind: doExited, a: i})
+	buf = append(buf, doSucceed.with(i), doExited.with(i))
 	if n.sent == 0 && t.world.MaxWriteMS > 0 {
-		buf = append(buf, action{kind: doSucceed, a: i, b: 1}, action{kind: doExited, a: i, b: 1})
+		buf = append(buf, doSucceed.with(i, 1), doExited.with(i, 1))
 	}
 	return buf
 }
@@ -81,20 +81,20 @@ func (t *stepper) tickActions(n *node, i uint8, buf []action) []action {
 		buf = t.exitActions(n, i, buf)
 	}
 	if !n.paused && !n.fenced {
-		buf = append(buf, action{kind: nodeLapses, a: i})
+		buf = append(buf, nodeLapses.with(i))
 	}
 	over := n.paused || n.fenced && n.sent == 0
 	if n.expiry == notProposed && (over || t.world.Node.LateFence) {
-		buf = append(buf, action{kind: proposeExpiry, a: i})
+		buf = append(buf, proposeExpiry.with(i))
 	}
 	switch n.expiry {
 	case proposedFresh:
-		buf = append(buf, action{kind: doExpire, a: i})
+		buf = append(buf, doExpire.with(i))
 	case proposedStale:
-		buf = append(buf, action{kind: doExpireLate, a: i})
+		buf = append(buf, doExpireLate.with(i))
 	case notProposed:
 	}
-	return append(buf, action{kind: doTick, a: i}, action{kind: doTick, a: i, b: 1})
+	return append(buf, doTick.with(i), doTick.with(i, 1))
 }
 
 // reportActions delivers any report that a node has ever sent for a current placement.
@@ -104,7 +104,7 @@ func (t *stepper) reportActions(s *state, r *record, buf []action) []action {
 	}
 	d := uint8(r.row)
 	if r.ran {
-		buf = append(buf, action{kind: doReport, a: d, b: uint8(fsm.ReportRunning)})
+		buf = append(buf, doReport.with(d, uint8(fsm.ReportRunning)))
 		buf = r.shardReportActions(t.barrierReportActions(s, r, buf))
 	}
 	if r.owesBarrierReport(t.world, s.at.shape) {
@@ -113,12 +113,12 @@ func (t *stepper) reportActions(s *state, r *record, buf []action) []action {
 	for _, end := range [...]localPhase{r.phase, r.reported} {
 		switch end {
 		case stopped:
-			buf = append(buf, action{kind: doReport, a: d, b: uint8(fsm.ReportStopped), c: r.positionOperand()})
+			buf = append(buf, doReport.with(d, uint8(fsm.ReportStopped), r.positionOperand()))
 			if t.world.hasFatalErrors() {
 				buf = append(buf, fatalStop(d))
 			}
 		case failed:
-			buf = append(buf, action{kind: doReport, a: d, b: uint8(fsm.ReportStartFailed)})
+			buf = append(buf, doReport.with(d, uint8(fsm.ReportStartFailed)))
 		case unseen, building, running:
 		}
 	}
@@ -127,7 +127,7 @@ func (t *stepper) reportActions(s *state, r *record, buf []action) []action {
 
 // placementActions appends a node's local steps for one placement.
 func (t *stepper) placementActions(s *state, r *record, i, j uint8, buf []action) []action {
-	step := func(k kind) { buf = append(buf, action{kind: k, a: i, b: j}) }
+	step := func(k kind) { buf = append(buf, k.with(i, j)) }
 	switch {
 	case r.phase == unseen:
 		if r.mayStart() {
@@ -191,12 +191,12 @@ func (t *stepper) take(s *state, a action) (ok bool, err error) {
 func (t *stepper) applyEdge(s *state, a action, e *edge) bool {
 	told := s.hearResult(a, e)
 	if a.kind == doBarrierReport && e.reports[0] == fsm.BarrierPass {
-		r := s.recordOf(int8(a.a))
-		told = r.pass != a.b+1 && r.phase == running
-		r.pass = a.b + 1
+		r := s.recordOf(int8(a.dispatcher()))
+		told = r.pass != a.barrier()+1 && r.phase == running
+		r.pass = a.barrier() + 1
 	}
 	if a.kind == doTick || a.kind == doExpireLate {
-		return s.nodes[a.a].ticked(a, e)
+		return s.nodes[a.node()].ticked(a, e)
 	}
 	if e.unchanged {
 		return told
@@ -208,14 +208,14 @@ func (t *stepper) applyEdge(s *state, a action, e *edge) bool {
 		s.beginAtPresent(t.world, t.world.Tables[a.table()].Name)
 	}
 	if a.kind == doDecide {
-		switch fsm.BarrierDecision(a.b) {
+		switch a.decision() {
 		case fsm.DecideWritten: // administrators decide correctly
-			if s.written&(1<<a.a) == 0 {
+			if s.written&(1<<a.index()) == 0 {
 				return false
 			}
 		case fsm.DecideSkip:
-			s.skipped |= 1 << a.a
-			s.advancePast(t.world, &t.world.Barriers[a.a])
+			s.skipped |= 1 << a.index()
+			s.advancePast(t.world, &t.world.Barriers[a.index()])
 		case fsm.DecideWriteAgain:
 		}
 	}
@@ -233,18 +233,18 @@ func (n *node) ticked(a action, e *edge) bool {
 		if n.expiry == proposedFresh {
 			n.expiry = proposedStale
 		}
-		n.paused = n.paused && a.b == 0
+		n.paused = n.paused && !a.nodeFlag()
 	}
 	return *n != was
 }
 
 // nodeStep executes a node's local step.
 func (t *stepper) nodeStep(s *state, a action) error {
-	n := &s.nodes[a.a]
+	n := &s.nodes[a.node()]
 	//exhaustive:ignore
 	switch a.kind {
 	case nodeFenced:
-		return t.loseLease(s, n, a.b == 1)
+		return t.loseLease(s, n, a.nodeFlag())
 	case nodeExits:
 		n.exit(t.world)
 		return t.loseLease(s, n, false)
@@ -252,7 +252,7 @@ func (t *stepper) nodeStep(s *state, a action) error {
 		n.sent = 0
 		return nil
 	}
-	r := &n.records[a.b]
+	r := &n.records[a.record()]
 	//exhaustive:ignore
 	switch a.kind {
 	case nodeLapses:
@@ -272,7 +272,7 @@ func (t *stepper) nodeStep(s *state, a action) error {
 	case nodeFails:
 		r.phase = failed
 	case nodeStops:
-		r.phase, r.hasPosition = stopped, a.c == 1
+		r.phase, r.hasPosition = stopped, a.recordFlag()
 		if r.barrier == writes { // only a shard stops in the middle of one
 			r.barrier = waits
 		}

@@ -57,7 +57,7 @@ func (t *stepper) barrierReportActions(s *state, r *record, buf []action) []acti
 	w, d := t.world, uint8(r.row)
 	table := &s.at.shape.tabs[s.at.shape.rows[r.row].table]
 	report := func(i int, what fsm.BarrierReportKind) {
-		buf = append(buf, action{kind: doBarrierReport, a: d, b: uint8(i), c: uint8(what)})
+		buf = append(buf, doBarrierReport.with(d, uint8(i), uint8(what)))
 	}
 	for i := range w.Barriers {
 		e := &w.Barriers[i]
@@ -91,7 +91,7 @@ func (t *stepper) barrierReportActions(s *state, r *record, buf []action) []acti
 
 // runningActions appends the local steps of a running placement.
 func (t *stepper) runningActions(s *state, r *record, i, j uint8, buf []action) []action {
-	step := func(k kind, c uint8) { buf = append(buf, action{kind: k, a: i, b: j, c: c}) }
+	step := func(k kind, c uint8) { buf = append(buf, k.with(i, j, c)) }
 	w := t.world
 	if r.barrier != writes {
 		step(nodeStops, 0)
@@ -150,7 +150,7 @@ func (t *stepper) trackStep(s *state, r *record, a action) error {
 		return t.writeBarrier(s, r)
 	case nodeUnsure:
 		r.barrier = unsure
-		if a.c == 1 {
+		if a.recordFlag() {
 			return t.writeBarrier(s, r)
 		}
 	case nodePasses:
@@ -326,7 +326,7 @@ func (t *stepper) watermarkActions(s *state, buf []action) []action {
 	}
 	for i := 0; i <= least; i++ {
 		if sh.feeds[0].Watermark.Less(w.Track[i]) {
-			buf = append(buf, action{kind: doAdvance, a: uint8(i)})
+			buf = append(buf, doAdvance.with(uint8(i)))
 		}
 	}
 	return buf
@@ -349,10 +349,10 @@ func (t *stepper) batchReportActions(s *state, n int, buf []action) []action {
 			passing = passing && blocked && r.barrier == passes
 		}
 		if some && waiting {
-			buf = append(buf, action{kind: doBarrierAll, a: uint8(n), b: uint8(i), c: uint8(fsm.BarrierReportWaiting)})
+			buf = append(buf, doBarrierAll.with(uint8(n), uint8(i), uint8(fsm.BarrierReportWaiting)))
 		}
 		if some && passing {
-			buf = append(buf, action{kind: doBarrierAll, a: uint8(n), b: uint8(i), c: uint8(fsm.BarrierReportPassed)})
+			buf = append(buf, doBarrierAll.with(uint8(n), uint8(i), uint8(fsm.BarrierReportPassed)))
 		}
 	}
 	return buf

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/fsm/scenario"
 )
 
 // feedName is the changefeed of every world.
@@ -93,88 +94,63 @@ type NodeRules struct {
 
 // begin returns the initial state machine state and the script that sets it up.
 func (w *World) begin() (*fsm.State, []string, error) {
-	s := fsm.New()
-	c := concrete{state: s}
+	c := concrete{state: fsm.New()}
 	c.apply(
 		fsm.Proposal{Command: &fsm.BeginTerm{Server: "s1"}},
 		fsm.Proposal{Command: &fsm.BeginGeneration{Generation: 1, Cluster: "scenario", Why: fsm.GenerationBootstrap}},
 	)
-	commands := recordHighestLevel()
+	script := []string{fmt.Sprintf("announce s1 s1:1 level=%d", fsm.HighestLevel), fmt.Sprintf("level %d", fsm.HighestLevel)}
 	for i := range w.Nodes {
-		commands = append(commands, w.buildRegister(i))
+		script = append(script, w.registration(i))
 	}
-	policy := fsm.DefaultPolicy()
-	policy.FailAfter = 0 // failure counts are not modeled
-	commands = append(commands, scriptedCommand{command: &fsm.SetPolicy{Policy: policy}, line: "policy fail-after=0"}, w.creation())
-	var script []string
-	for _, a := range commands {
-		script = append(script, a.line)
-		if v := c.apply(fsm.Proposal{Command: a.command}); !v[0].OK() {
-			return nil, nil, fmt.Errorf("%s: %s", a.line, v[0].Sentence())
+	script = append(script, "policy fail-after=0", w.creation()) // failure counts are not modeled
+	for _, line := range script {
+		if v := c.run(line); !v.OK() {
+			return nil, nil, fmt.Errorf("%s: %s", line, v.Sentence())
 		}
 	}
-	return s, script, nil
+	return c.state, script, nil
 }
 
-// recordHighestLevel returns the commands with which a new cluster raises its feature level.
-func recordHighestLevel() []scriptedCommand {
-	return []scriptedCommand{
-		{
-			command: &fsm.AnnounceServer{Server: "s1", Address: "s1:1", HighestLevel: fsm.HighestLevel},
-			line:    fmt.Sprintf("announce s1 s1:1 level=%d", fsm.HighestLevel),
-		},
-		{command: &fsm.SetFeatureLevel{Level: fsm.HighestLevel}, line: fmt.Sprintf("level %d", fsm.HighestLevel)},
-	}
-}
-
-func (w *World) creation() scriptedCommand {
+func (w *World) creation() string {
 	if w.Workers > 0 {
 		return w.groupCreation()
 	}
 	// Without a pattern, the changefeed would not take the tables that barriers create.
-	const pattern = "public.*"
-	m := &fsm.CreateChangefeed{
-		Name: feedName, Source: "wal2json:/source", Sink: "sqlite:/sink", SinkFenced: w.MaxWriteMS == 0, SinkMaxWriteMS: w.MaxWriteMS,
-		Start: fsm.At(10), Tables: w.First, SyncPointEvery: w.SyncPoints, Scope: fsm.Scope{Include: fsm.PatternList("").With(pattern)},
-	}
-	line := "create-changefeed " + feedName + " start=10 include=" + pattern
+	line := "create-changefeed " + feedName + " start=10 include=public.*"
 	if w.MaxWriteMS != 0 {
 		line += fmt.Sprintf(" fenced=false max-write=%d", w.MaxWriteMS)
 	}
 	if w.SyncPoints != 0 {
 		line += fmt.Sprintf(" sync-points=%d", w.SyncPoints)
 	}
-	parts := []string{line}
-	for _, t := range w.First {
-		parts = append(parts, tableArgs(t))
-	}
-	return scriptedCommand{command: m, line: strings.Join(parts, "")}
+	return line + tableArgs(w.First...)
 }
 
 // concrete applies entries to a real state, with consecutive indexes.
 type concrete struct{ state *fsm.State }
 
-// apply applies one entry in the state's term, or in term 1 if it has none.
-func (c concrete) apply(proposals ...fsm.Proposal) []fsm.Verdict {
+// apply applies one entry in the state's term, or in term 1 if it has none. It returns the last verdict.
+func (c concrete) apply(proposals ...fsm.Proposal) fsm.Verdict {
 	m := c.state.Meta()
 	term := max(m.Term, 1)
 	for i := range proposals {
 		proposals[i].Term = term
-		if proposals[i].Request != "" {
-			proposals[i].RequestTimeMS = c.state.RequestTimeMS()
-		}
 	}
-	return c.state.Apply(fsm.Entry{Index: m.Index + 1, Term: term, Proposals: proposals})
+	return c.state.Apply(fsm.Entry{Index: m.Index + 1, Term: term, Proposals: proposals})[len(proposals)-1]
 }
 
-// repeat applies one entry with max(1, times) copies of p and returns the last verdict.
-func (c concrete) repeat(p fsm.Proposal, times int) fsm.Verdict {
-	all := []fsm.Proposal{p}
-	for len(all) < times {
-		all = append(all, p)
+// parse panics at an error, which can only be a bug of the model.
+func (c concrete) parse(script string) []fsm.Proposal {
+	proposals, err := scenario.Proposals(c.state, script)
+	if err != nil {
+		panic(fmt.Sprintf("%s: %v", script, err))
 	}
-	return c.apply(all...)[len(all)-1]
+	return proposals
 }
+
+// run applies the commands of a script as one entry, and returns the last verdict.
+func (c concrete) run(script string) fsm.Verdict { return c.apply(c.parse(script)...) }
 
 // commands returns the user and leader commands that are enabled regardless of the nodes' local state.
 func (w *World) commands(sh *shape) []action {
@@ -226,7 +202,7 @@ func (w *World) choices(sh *shape, k kind) []action {
 func each(n int, k kind) []action {
 	all := make([]action, n)
 	for i := range all {
-		all[i] = action{kind: k, a: uint8(i)}
+		all[i] = k.with(uint8(i))
 	}
 	return all
 }
@@ -241,7 +217,7 @@ func (w *World) placements(sh *shape, k kind) []action {
 			all = append(all, w.movesFrom(d)...)
 		default:
 			for n := range w.Nodes {
-				all = append(all, action{kind: k, a: uint8(d), b: uint8(n)})
+				all = append(all, k.with(uint8(d), uint8(n)))
 			}
 		}
 	}
@@ -253,14 +229,14 @@ func (w *World) tables(sh *shape, k kind) []action {
 	if k == doDropTable {
 		for t := range sh.tabs {
 			if !sh.tabs[t].Dropping && !sh.tabs[t].Trigger {
-				all = append(all, action{kind: k, a: uint8(t)})
+				all = append(all, k.with(uint8(t)))
 			}
 		}
 		return all
 	}
 	for i := range w.Tables {
 		if len(sh.rows)+len(w.Tables[i].SplitKeys)+1 <= w.MaxDispatchers {
-			all = append(all, action{kind: k, a: uint8(i)})
+			all = append(all, k.with(uint8(i)))
 		}
 	}
 	return all
@@ -278,7 +254,7 @@ func (w *World) splits(sh *shape) []action {
 				continue
 			}
 			for target := range w.Nodes + 1 {
-				all = append(all, action{kind: doSplit, a: uint8(d), b: uint8(i), c: uint8(target)})
+				all = append(all, doSplit.with(uint8(d), uint8(i), uint8(target)))
 			}
 		}
 	}
@@ -290,7 +266,7 @@ func (w *World) merges(sh *shape) []action {
 	var all []action
 	for d := range sh.rows {
 		for e := range d {
-			all = append(all, action{kind: doMerge, a: uint8(e), b: uint8(d)})
+			all = append(all, doMerge.with(uint8(e), uint8(d)))
 		}
 	}
 	return all
@@ -301,7 +277,7 @@ func (w *World) idle(sh *shape, d int) bool {
 	if !sh.tabs[sh.rows[d].table].Trigger {
 		return false
 	}
-	return !slices.ContainsFunc(w.Barriers, func(e barrierDef) bool { return e.spec.TriggerTakesPart() })
+	return !slices.ContainsFunc(w.Barriers, func(e barrierDef) bool { return e.affectsTrigger() })
 }
 
 // losable reports whether the node may lose its lease.
@@ -315,7 +291,7 @@ func (w *World) decisions() []action {
 	var all []action
 	for i := range w.Barriers {
 		for d := fsm.DecideWritten; d <= fsm.DecideSkip; d++ {
-			all = append(all, action{kind: doDecide, a: uint8(i), b: uint8(d)})
+			all = append(all, doDecide.with(uint8(i), uint8(d)))
 		}
 	}
 	return all
@@ -325,7 +301,7 @@ func (w *World) movesFrom(d int) []action {
 	var all []action
 	for from := range w.Nodes {
 		for to := range w.Nodes {
-			all = append(all, action{kind: doMoveFrom, a: uint8(d), b: uint8(from), c: uint8(to)})
+			all = append(all, doMoveFrom.with(uint8(d), uint8(to), uint8(from)))
 		}
 	}
 	return all
@@ -338,27 +314,27 @@ func (w *World) staleInputs(sh *shape) []action {
 		if sh.nodes[n].incarnation == 0 {
 			continue
 		}
-		all = append(all, action{kind: doReportStale, a: uint8(n)}, action{kind: doReportEnded, a: uint8(n)})
-		if len(w.Barriers)+w.GroupBarriers > 0 {
-			all = append(all, action{kind: doBarrierStale, a: uint8(n)})
+		all = append(all, doReportStale.with(uint8(n)), doReportEnded.with(uint8(n)))
+		if len(w.Barriers) > 0 || w.GroupBarriers > 0 && len(sh.rows) > 0 {
+			all = append(all, doBarrierStale.with(uint8(n)))
 		}
 		if live(sh.nodes[n].status) {
-			all = append(all, action{kind: doExpireLate, a: uint8(n)})
+			all = append(all, doExpireLate.with(uint8(n)))
 			if w.Exits {
-				all = append(all, action{kind: doSucceedLate, a: uint8(n)}, action{kind: doSucceedCopy, a: uint8(n)},
-					action{kind: doExitedLate, a: uint8(n)})
+				all = append(all, doSucceedLate.with(uint8(n)), doSucceedCopy.with(uint8(n)),
+					doExitedLate.with(uint8(n)))
 			}
 		}
 		if sh.nodes[n].status != fsm.NodeStatusLive {
-			all = append(all, action{kind: doTickEnded, a: uint8(n)})
+			all = append(all, doTickEnded.with(uint8(n)))
 		}
 	}
 	for d := range sh.rows {
-		all = append(all, action{kind: doExpect, a: uint8(d)})
+		all = append(all, doExpect.with(uint8(d)))
 	}
 	for i := range w.watermarks() {
-		if len(sh.runningSets) > 0 {
-			all = append(all, action{kind: doAdvanceStale, a: uint8(i)})
+		if sh.hasRunningSet() {
+			all = append(all, doAdvanceStale.with(uint8(i)))
 		}
 	}
 	return all
@@ -368,7 +344,7 @@ func (w *World) staleInputs(sh *shape) []action {
 func (w *World) repeats(sh *shape) []action {
 	var all []action
 	for i := range w.commands(sh) {
-		all = append(all, action{kind: doRepeat, a: uint8(i)})
+		all = append(all, doRepeat.with(uint8(i)))
 	}
 	return all
 }

@@ -141,12 +141,7 @@ func ddl20() fsm.Position    { return fsm.Position{TS: 20, Stage: fsm.StageDDL} 
 func sync20() fsm.Position   { return fsm.Position{TS: 20, Stage: fsm.StageSyncPoint} }
 
 // alter is a schema change of one table that any of its dispatchers may write.
-func alter() barrierDef {
-	return barrierDef{
-		at: ddl20(), args: "tables=public.orders sql=alter",
-		spec: fsm.BarrierSpec{Influence: fsm.InfluenceTables, Tables: []fsm.TableRef{{Schema: "public", Name: "orders"}}, Statement: "alter"},
-	}
-}
+func alter() barrierDef { return barrierDef{at: ddl20(), tables: []string{"public.orders"}} }
 
 func barrierWorld() *World {
 	return &World{
@@ -213,7 +208,7 @@ func syncWorld() *World {
 		Bounds: "one dispatcher and the trigger, 2 nodes, lost at any time; a sync point, the watermark raised whenever nodes allow it",
 		Nodes:  2, Cells: []cell{whole("orders"), whole("")}, First: []fsm.TableSpec{orders()}, MaxDispatchers: 3,
 		Track:      []fsm.Position{fsm.At(10), ddl20(), sync20()},
-		Barriers:   []barrierDef{{at: sync20(), spec: fsm.SyncPointSpec()}},
+		Barriers:   []barrierDef{{at: sync20()}},
 		SyncPoints: 20,
 		Requests:   []kind{doAdd, doRegister, doAdvance},
 		Losses:     true,
@@ -228,30 +223,20 @@ func syncSkipWorld() *World {
 	second := fsm.Position{TS: 40, Stage: fsm.StageSyncPoint}
 	w.Nodes, w.Remembered = 1, 1
 	w.Track = append(w.Track, fsm.BarrierKey{At: second}.Before(), second)
-	w.Barriers = append(w.Barriers, barrierDef{at: second, spec: fsm.SyncPointSpec()})
+	w.Barriers = append(w.Barriers, barrierDef{at: second})
 	w.Requests = append(w.Requests, doDecide)
 	return w
 }
 
 func chainWorld() *World {
-	items := fsm.TableSpec{Schema: "public", Name: "items"}
 	return &World{
 		Short: true,
 		Name:  "schema change and sync point at one ts",
 		Bounds: "a schema change that drops the only table and adds another, then a sync point at the same ts; one node, lost at any " +
 			"time; the watermark raised whenever the node allows it",
 		Nodes: 1, Cells: []cell{whole("orders"), whole("items"), whole("")}, First: []fsm.TableSpec{orders()}, MaxDispatchers: 3,
-		Track: []fsm.Position{fsm.At(10), before20(), ddl20(), sync20()},
-		Barriers: []barrierDef{
-			{
-				at: ddl20(), args: "tables=public.orders drop=public.orders add=public.items sql=replace",
-				spec: fsm.BarrierSpec{
-					Influence: fsm.InfluenceTables, Tables: []fsm.TableRef{{Schema: "public", Name: "orders"}},
-					Drop: []fsm.TableRef{{Schema: "public", Name: "orders"}}, Add: []fsm.TableSpec{items}, Statement: "replace",
-				},
-			},
-			{at: sync20(), spec: fsm.SyncPointSpec()},
-		},
+		Track:      []fsm.Position{fsm.At(10), before20(), ddl20(), sync20()},
+		Barriers:   []barrierDef{{at: ddl20(), tables: []string{"public.orders"}, effects: "drop=public.orders add=public.items"}, {at: sync20()}},
 		SyncPoints: 20,
 		Requests:   []kind{doAdd, doRegister, doAdvance},
 		Losses:     true,
