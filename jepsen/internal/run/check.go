@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -17,52 +16,40 @@ import (
 
 // runChecks runs the common and the workload's checkers on a run directory.
 func runChecks(ctx context.Context, w *Workload, s *Summary) error {
+	rec, err := readRecording(s.Folder)
+	if err != nil {
+		return fmt.Errorf("check %s: %w", s.Folder, err)
+	}
 	for _, check := range w.checks() {
-		if err := check(ctx, s.Folder, s); err != nil {
+		if err := check(ctx, rec, s); err != nil {
 			return fmt.Errorf("check %s: %w", s.Folder, err)
 		}
 	}
 	return nil
 }
 
-func checkHistory(_ context.Context, dir string, s *Summary) error {
-	ops, err := history.Read(filepath.Join(dir, "history.jsonl"))
-	if err != nil {
-		return err
-	}
-	var listed []checker.Operator
-	if err := jsonfile.Read(filepath.Join(dir, "operators.json"), &listed); err != nil {
-		return err
-	}
-	setting, err := ReadSetting(dir)
+func checkHistory(_ context.Context, rec *recording, s *Summary) error {
+	ops, err := rec.history()
 	if err != nil {
 		return err
 	}
 	s.outcomes(ops)
-	setting.Restores.Rebase(ops)
-	s.add(checker.RealTime(ops), checker.UniqueEffects(ops), checker.OneOperator(ops, listed))
+	rec.setting.Restores.Rebase(ops)
+	s.add(checker.RealTime(ops), checker.UniqueEffects(ops), checker.OneOperator(ops, rec.operators))
 	return nil
 }
 
-func checkHashes(_ context.Context, dir string, s *Summary) error {
+func checkHashes(_ context.Context, rec *recording, s *Summary) error {
 	var hashes []checker.Hash
-	if err := jsonfile.Read(filepath.Join(dir, "hashes.json"), &hashes); err != nil {
+	if err := jsonfile.Read(rec.path("hashes.json"), &hashes); err != nil {
 		return err
 	}
 	s.add(checker.Hashes(hashes))
 	return nil
 }
 
-func checkLedgers(_ context.Context, dir string, s *Summary) error {
-	setting, err := ReadSetting(dir)
-	if err != nil {
-		return err
-	}
-	agents, err := ledgersOf(dir)
-	if err != nil {
-		return err
-	}
-	owners, err := jsonfile.ReadLines[Placement](filepath.Join(dir, "owners.jsonl"))
+func checkLedgers(_ context.Context, rec *recording, s *Summary) error {
+	owners, err := jsonfile.ReadLines[Placement](rec.path("owners.jsonl"))
 	if err != nil {
 		return err
 	}
@@ -70,31 +57,15 @@ func checkLedgers(_ context.Context, dir string, s *Summary) error {
 	for _, o := range owners {
 		ended = append(ended, checker.EndedPlacement{Dispatcher: o.Dispatcher, Epoch: evidence.Epoch(o.Epoch), Ended: o.Ended, Reason: o.Reason})
 	}
-	s.add(checker.Gates(agents, setting.Lives), checker.Revocations(agents, ended), checker.Starts(agents, nil, nil))
+	s.add(checker.Gates(rec.agents, rec.setting.Lives), checker.Revocations(rec.agents, ended), checker.Starts(rec.agents, nil, nil))
 	return nil
 }
 
-// ledgersOf reads the ledgers of a run's agents.
-func ledgersOf(dir string) (*evidence.Agents, error) {
-	paths, err := filepath.Glob(filepath.Join(dir, "*.ledger.jsonl"))
-	if err != nil {
-		return nil, fmt.Errorf("find ledgers: %w", err)
-	}
-	return evidence.ReadLedgers(paths)
-}
-
 // checkFaults checks the minimum counts of faults, including those that hit work in flight.
-func checkFaults(_ context.Context, dir string, s *Summary) error {
-	setting, err := ReadSetting(dir)
-	if err != nil {
-		return err
-	}
+func checkFaults(_ context.Context, rec *recording, s *Summary) error {
+	setting, records := &rec.setting, rec.faults
 	if len(setting.Faults) == 0 {
 		return nil
-	}
-	records, err := jsonfile.ReadLines[fault.Record](filepath.Join(dir, "faults.jsonl"))
-	if err != nil {
-		return err
 	}
 	hit, together, there := 0, 0, 0
 	for i := range records {
@@ -125,7 +96,8 @@ func checkFaults(_ context.Context, dir string, s *Summary) error {
 	}
 	s.count("faults that hit work in flight", float64(hit), hits)
 	s.count("faults that overlapped or were triggered", float64(together), least)
-	return countPausesAtExpiry(dir, records, s)
+	countPausesAtExpiry(rec, s)
+	return nil
 }
 
 // missedDuringHold counts the faults that hit nothing in the 37 s after a restore. A restored cluster places no dispatchers in
@@ -158,29 +130,18 @@ func minimumFaults(seconds float64, records []fault.Record) float64 {
 }
 
 // countPausesAtExpiry counts the pauses that began or ended at a lease expiry, as their fault intended.
-func countPausesAtExpiry(dir string, records []fault.Record, s *Summary) error {
-	agents, err := ledgersOf(dir)
-	if err != nil {
-		return err
-	}
+func countPausesAtExpiry(rec *recording, s *Summary) {
 	stops, near := 0, 0
-	for _, r := range records {
+	for _, r := range rec.faults {
 		if len(r.Instants) == 0 {
 			continue
 		}
 		stops++
-		if slices.ContainsFunc(r.Instants, func(at int64) bool { return checker.NearLeaseEnd(agents, r.Targets[0], at, nearby) }) {
+		if slices.ContainsFunc(r.Instants, func(at int64) bool { return checker.NearLeaseEnd(rec.agents, r.Targets[0], at, nearby) }) {
 			near++
 		}
 	}
 	if stops > 0 {
 		s.count(fmt.Sprintf("of %d pauses aimed at a lease expiry, those within %v of it", stops, nearby), float64(near), float64(stops/4))
 	}
-	return nil
-}
-
-// ReadSetting reads run.json from a run directory.
-func ReadSetting(dir string) (*Setting, error) {
-	s := &Setting{}
-	return s, jsonfile.Read(filepath.Join(dir, "run.json"), s)
 }

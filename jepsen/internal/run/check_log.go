@@ -27,18 +27,18 @@ const (
 
 // logOf dumps a stopped server's Raft log, once per run, and returns the file's path. It skips servers whose log is
 // incomplete because they installed a snapshot.
-func logOf(ctx context.Context, dir string, setting *Setting) (string, error) {
-	path := filepath.Join(dir, logFile)
+func logOf(ctx context.Context, rec *recording) (string, error) {
+	path := rec.path(logFile)
 	if _, err := os.Stat(path); err == nil {
 		return path, nil
 	}
 	var errs []error
-	for _, process := range setting.Processes {
+	for _, process := range rec.setting.Processes {
 		if process.Role != cluster.ServerRole {
 			continue
 		}
 		part := path + ".part"
-		err := printLog(ctx, setting.Binary, filepath.Join(dir, process.Name+".data"), part)
+		err := printLog(ctx, rec.setting.Binary, rec.path(process.Name+".data"), part)
 		if err == nil {
 			err = wholeLog(part)
 		}
@@ -81,39 +81,35 @@ func wholeLog(path string) error {
 }
 
 // checkAdmissions checks every response against the model, and each dispatcher's history for linearizability.
-func checkAdmissions(ctx context.Context, dir string, s *Summary) error {
-	setting, err := ReadSetting(dir)
+func checkAdmissions(ctx context.Context, rec *recording, s *Summary) error {
+	log, err := logOf(ctx, rec)
 	if err != nil {
 		return err
 	}
-	log, err := logOf(ctx, dir, setting)
+	ops, err := rec.history()
 	if err != nil {
 		return err
 	}
-	ops, err := history.Read(filepath.Join(dir, "history.jsonl"))
-	if err != nil {
-		return err
-	}
-	report, resolved := checker.Admissions(ops, setting.Aged.accepted(model.Read(log)))
+	report, resolved := checker.Admissions(ops, rec.setting.Aged.accepted(model.Read(log)))
 	s.add(report)
-	s.count("requests decided", float64(report.Figures["answers compared"]), setting.Seconds*20)
-	if err := jsonfile.WriteLines(filepath.Join(dir, resolvedFile), resolved); err != nil {
+	s.count("requests decided", float64(report.Figures["answers compared"]), rec.setting.Seconds*20)
+	if err := jsonfile.WriteLines(rec.path(resolvedFile), resolved); err != nil {
 		return err
 	}
-	linear, err := searchInSubprocess(ctx, dir)
+	linear, err := searchInSubprocess(ctx, rec.dir)
 	if err != nil {
 		return err
 	}
 	s.add(linear)
 	for _, rpc := range []history.BatchRPC{history.AdmitBatch, history.AdmitMany} {
 		name := checker.ItemsOf(rpc)
-		s.count(name+" checked for linearizability", float64(linear.Figures[name]), setting.Seconds)
+		s.count(name+" checked for linearizability", float64(linear.Figures[name]), rec.setting.Seconds)
 	}
 	return nil
 }
 
-func checkReads(_ context.Context, dir string, s *Summary) error {
-	ops, err := history.Read(filepath.Join(dir, "history.jsonl"))
+func checkReads(_ context.Context, rec *recording, s *Summary) error {
+	ops, err := rec.history()
 	if err != nil {
 		return err
 	}

@@ -3,7 +3,6 @@ package run
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 	"time"
 
 	"github.com/weir-project/weir/api/weirv1"
@@ -114,9 +113,9 @@ func (env *Environment) dispatcherPending(ctx context.Context, d *weirv1.Dispatc
 }
 
 // checkConvergence checks that the cluster converged in time.
-func checkConvergence(_ context.Context, dir string, s *Summary) error {
+func checkConvergence(_ context.Context, rec *recording, s *Summary) error {
 	var result checker.Convergence
-	if err := jsonfile.Read(filepath.Join(dir, convergenceFile), &result); err != nil {
+	if err := jsonfile.Read(rec.path(convergenceFile), &result); err != nil {
 		return err
 	}
 	s.add(checker.Progress(&result))

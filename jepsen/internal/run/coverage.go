@@ -3,12 +3,9 @@ package run
 import (
 	"context"
 	"maps"
-	"path/filepath"
 	"slices"
 
-	"github.com/weir-project/weir/jepsen/history"
 	"github.com/weir-project/weir/jepsen/internal/checker"
-	"github.com/weir-project/weir/jepsen/internal/jsonfile"
 	"github.com/weir-project/weir/jepsen/internal/model"
 )
 
@@ -16,75 +13,39 @@ import (
 const Sometimes = "sometimes "
 
 // checkAvailability measures for how long there was no leader.
-func checkAvailability(_ context.Context, dir string, s *Summary) error {
-	setting, err := ReadSetting(dir)
-	if err != nil {
-		return err
-	}
-	leaders, err := leaderChanges(dir)
-	if err != nil {
-		return err
-	}
-	s.add(checker.Availability(leaders, setting.Mended))
+func checkAvailability(_ context.Context, rec *recording, s *Summary) error {
+	s.add(checker.Availability(rec.leaders, rec.setting.Mended))
 	return nil
 }
 
-func leaderChanges(dir string) (list []checker.LeaderChange, err error) {
-	states, err := jsonfile.ReadLines[state](filepath.Join(dir, "states.jsonl"))
-	for _, one := range states {
-		list = append(list, checker.LeaderChange{At: one.At, Leader: one.Leader})
-	}
-	return list, err
-}
-
 // checkRare counts the rare states that the run reached.
-func checkRare(_ context.Context, dir string, s *Summary) error {
-	ops, err := history.Read(filepath.Join(dir, "history.jsonl"))
+func checkRare(_ context.Context, rec *recording, s *Summary) error {
+	ops, err := rec.history()
 	if err != nil {
 		return err
 	}
-	var operators []checker.Operator
-	if err := jsonfile.Read(filepath.Join(dir, "operators.json"), &operators); err != nil {
-		return err
-	}
-	agents, err := ledgersOf(dir)
-	if err != nil {
-		return err
-	}
-	leaders, err := leaderChanges(dir)
-	if err != nil {
-		return err
-	}
-	setting, err := ReadSetting(dir)
-	if err != nil {
-		return err
-	}
-	for _, rare := range checker.RareStates(ops, operators, agents, leaders) {
-		setting.rare(s, rare.What, rare.Times)
+	for _, rare := range checker.RareStates(ops, rec.operators, rec.agents, rec.leaders) {
+		rec.setting.rare(s, rare.What, rare.Times)
 	}
 	return nil
 }
 
 // checkRareEntries counts the rare states that only the log shows.
-func checkRareEntries(ctx context.Context, dir string, s *Summary) error {
-	setting, err := ReadSetting(dir)
-	if err != nil {
-		return err
-	}
-	if len(setting.Restores) > 0 {
+func checkRareEntries(ctx context.Context, rec *recording, s *Summary) error {
+	if len(rec.setting.Restores) > 0 {
 		s.note("the rare states of the log are not counted: a restore has discarded its beginning")
 		return nil
 	}
-	log, err := logOf(ctx, dir, setting)
+	log, err := logOf(ctx, rec)
 	if err != nil {
 		return err
 	}
-	replayed, err := model.Replay(setting.Aged.accepted(model.Read(log)), nil)
+	replayed, err := model.Replay(rec.setting.Aged.accepted(model.Read(log)), nil)
 	if err != nil {
 		s.note("the rare states of the log are counted up to entry %d: %v", replayed.Index, err)
 	}
 	for _, what := range slices.Sorted(maps.Keys(replayed.Rare)) {
-		setting.rare(s, what, replayed.Rare[what])
+		rec.setting.rare(s, what, replayed.Rare[what])
 	}
 	return nil
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -259,12 +258,12 @@ func (w *flow) events(ctx context.Context) ([]checker.Barrier, error) {
 }
 
 // withSink calls check with the run's sink, its ledger, and the rows that it should have.
-func withSink(ctx context.Context, dir string, check func(*evidence.Sink, []evidence.Entry, *changelog.Replica) error) (err error) {
-	want, err := changelog.Replay(filepath.Join(dir, flowFeed+".wal2json"))
+func withSink(ctx context.Context, rec *recording, check func(*evidence.Sink, []evidence.Entry, *changelog.Replica) error) (err error) {
+	want, err := changelog.Replay(rec.path(flowFeed + ".wal2json"))
 	if err != nil {
 		return err
 	}
-	sink, err := evidence.OpenSink(filepath.Join(dir, flowFeed+".db"))
+	sink, err := evidence.OpenSink(rec.path(flowFeed + ".db"))
 	if err != nil {
 		return err
 	}
@@ -277,29 +276,21 @@ func withSink(ctx context.Context, dir string, check func(*evidence.Sink, []evid
 }
 
 // checkFlow compares the sink's change counts and rows with the change log. It allows duplicates if any ranges were merged.
-func checkFlow(ctx context.Context, dir string, s *Summary) error {
-	var operators []checker.Operator
-	if err := jsonfile.Read(filepath.Join(dir, "operators.json"), &operators); err != nil {
-		return err
-	}
+func checkFlow(ctx context.Context, rec *recording, s *Summary) error {
 	delivered := checker.Delivery
-	if slices.ContainsFunc(operators, func(o checker.Operator) bool { return o.Kind == "merge" }) {
+	if slices.ContainsFunc(rec.operators, func(o checker.Operator) bool { return o.Kind == "merge" }) {
 		delivered = checker.AtLeastOnceDelivery
 	}
-	setting, err := ReadSetting(dir)
-	if err != nil {
-		return err
-	}
 	var convergence checker.Convergence
-	if err := jsonfile.Read(filepath.Join(dir, convergenceFile), &convergence); err != nil {
+	if err := jsonfile.Read(rec.path(convergenceFile), &convergence); err != nil {
 		return err
 	}
-	return withSink(ctx, dir, func(sink *evidence.Sink, entries []evidence.Entry, want *changelog.Replica) error {
+	return withSink(ctx, rec, func(sink *evidence.Sink, entries []evidence.Entry, want *changelog.Replica) error {
 		s.add(checker.SinkOrder(flowFeed, entries))
 		if len(convergence.Left) > 0 { // already a violation, which explains any missing rows
 			return nil
 		}
-		if len(setting.Restores) > 0 && checker.Widened(entries) { // a restore that undoes a split acts as a merge
+		if len(rec.setting.Restores) > 0 && checker.Widened(entries) { // a restore that undoes a split acts as a merge
 			delivered = checker.AtLeastOnceDelivery
 		}
 		s.add(delivered(flowFeed, entries, want))
@@ -318,42 +309,30 @@ func compareRows(ctx context.Context, s *Summary, feed string, sink *evidence.Si
 	return nil
 }
 
-func checkWatermark(ctx context.Context, dir string, s *Summary) error {
-	marks, err := jsonfile.ReadLines[checker.WatermarkSample](filepath.Join(dir, marksFile))
+func checkWatermark(ctx context.Context, rec *recording, s *Summary) error {
+	marks, err := jsonfile.ReadLines[checker.WatermarkSample](rec.path(marksFile))
 	if err != nil {
 		return err
 	}
-	setting, err := ReadSetting(dir)
-	if err != nil {
-		return err
-	}
-	return withSink(ctx, dir, func(_ *evidence.Sink, entries []evidence.Entry, _ *changelog.Replica) error {
+	return withSink(ctx, rec, func(_ *evidence.Sink, entries []evidence.Entry, _ *changelog.Replica) error {
 		// A restore rewinds the watermark, so each generation is checked on its own.
-		for n := range len(setting.Restores) + 1 {
+		for n := range len(rec.setting.Restores) + 1 {
 			s.add(checker.Watermark(flowFeed,
-				slices.DeleteFunc(slices.Clone(marks), func(m checker.WatermarkSample) bool { return setting.Restores.Before(m.At) != n }),
-				slices.DeleteFunc(slices.Clone(entries), func(e evidence.Entry) bool { return setting.Restores.Before(e.At) != n })))
+				slices.DeleteFunc(slices.Clone(marks), func(m checker.WatermarkSample) bool { return rec.setting.Restores.Before(m.At) != n }),
+				slices.DeleteFunc(slices.Clone(entries), func(e evidence.Entry) bool { return rec.setting.Restores.Before(e.At) != n })))
 		}
 		return nil
 	})
 }
 
-func checkBarriers(ctx context.Context, dir string, s *Summary) error {
-	events, err := jsonfile.ReadLines[checker.Barrier](filepath.Join(dir, eventsFile))
+func checkBarriers(ctx context.Context, rec *recording, s *Summary) error {
+	events, err := jsonfile.ReadLines[checker.Barrier](rec.path(eventsFile))
 	if err != nil {
 		return err
 	}
-	var operators []checker.Operator
-	if err := jsonfile.Read(filepath.Join(dir, "operators.json"), &operators); err != nil {
-		return err
-	}
-	agents, err := ledgersOf(dir)
-	if err != nil {
-		return err
-	}
-	return withSink(ctx, dir, func(_ *evidence.Sink, entries []evidence.Entry, want *changelog.Replica) error {
+	return withSink(ctx, rec, func(_ *evidence.Sink, entries []evidence.Entry, want *changelog.Replica) error {
 		log := checker.ExpectedBarriers{Every: barrierDistance, From: changelog.Start, To: want.LastTS, Truncates: want.Truncates}
-		r := checker.Barriers(flowFeed, events, operators, entries, agents.Steps, &log)
+		r := checker.Barriers(flowFeed, events, rec.operators, entries, rec.agents.Steps, &log)
 		s.add(r)
 		s.count("finished barriers", float64(len(events)), 10)
 		s.count("barriers that overlapped a move, split or merge", float64(r.Figures["events that overlapped an operator"]),

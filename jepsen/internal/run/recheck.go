@@ -15,7 +15,8 @@ func Recheck(ctx context.Context, o *Options, dir string) error {
 	if err != nil {
 		return err
 	}
-	setting, err := ReadSetting(dir)
+	var setting Setting
+	err = jsonfile.Read(filepath.Join(dir, "run.json"), &setting)
 	if errors.Is(err, os.ErrNotExist) {
 		return errors.New("there is no run.json in " + dir + ": only the directories of workloads can be checked")
 	}

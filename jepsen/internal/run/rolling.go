@@ -3,8 +3,6 @@ package run
 import (
 	"context"
 	"errors"
-	"os"
-	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -152,18 +150,18 @@ func (w *rolling) Collect(ctx context.Context) error {
 	return errors.Join(w.flow.Collect(ctx), jsonfile.WriteLines(w.path(rollsFile), w.rolls))
 }
 
-func checkRolling(_ context.Context, dir string, s *Summary) error {
-	ops, err := history.Read(filepath.Join(dir, "history.jsonl"))
+func checkRolling(_ context.Context, rec *recording, s *Summary) error {
+	ops, err := rec.history()
 	if err != nil {
 		return err
 	}
-	rolls, err := jsonfile.ReadLines[roll](filepath.Join(dir, rollsFile))
+	rolls, err := jsonfile.ReadLines[roll](rec.path(rollsFile))
 	if err != nil {
 		return err
 	}
-	faults, err := faultIntervals(dir)
-	if err != nil {
-		return err
+	var faults []checker.FaultInterval
+	for i := range rec.faults {
+		faults = append(faults, checker.FaultInterval{Begun: rec.faults[i].Begun, Mended: rec.faults[i].Mended})
 	}
 	if calm := checker.PlannedRestarts(ops, faults, clientTimeout); calm.Looked > 0 || len(faults) == 0 {
 		s.add(calm)
@@ -179,16 +177,4 @@ func checkRolling(_ context.Context, dir string, s *Summary) error {
 	s.count("planned restarts", float64(len(rolls)), minimumRolls)
 	s.count("restarts of drained agents", float64(drained), 1)
 	return nil
-}
-
-// faultIntervals returns the interval of each fault of a run.
-func faultIntervals(dir string) (list []checker.FaultInterval, err error) {
-	records, err := jsonfile.ReadLines[fault.Record](filepath.Join(dir, "faults.jsonl"))
-	if errors.Is(err, os.ErrNotExist) { // a run without faults
-		return nil, nil
-	}
-	for i := range records {
-		list = append(list, checker.FaultInterval{Begun: records[i].Begun, Mended: records[i].Mended})
-	}
-	return list, err
 }

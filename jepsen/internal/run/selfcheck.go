@@ -2,32 +2,22 @@ package run
 
 import (
 	"context"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/weir-project/weir/jepsen/cluster"
-	"github.com/weir-project/weir/jepsen/history"
 	"github.com/weir-project/weir/jepsen/internal/checker"
 	"github.com/weir-project/weir/jepsen/internal/evidence"
 	"github.com/weir-project/weir/jepsen/internal/fault"
-	"github.com/weir-project/weir/jepsen/internal/jsonfile"
 )
 
 // checkHarness detects harness bugs that would let every run pass: faults that have no effect or heal at once, clients that
 // use only one server, and ledgers on a different clock.
-func checkHarness(_ context.Context, dir string, s *Summary) error {
-	setting, err := ReadSetting(dir)
-	if err != nil {
-		return err
-	}
-	agents, err := ledgersOf(dir)
-	if err != nil {
-		return err
-	}
+func checkHarness(_ context.Context, rec *recording, s *Summary) error {
+	setting, agents, records := &rec.setting, rec.agents, rec.faults
 	checkSameClock(s, setting, agents)
-	ops, err := history.Read(filepath.Join(dir, "history.jsonl"))
+	ops, err := rec.history()
 	if err != nil {
 		return err
 	}
@@ -40,10 +30,6 @@ func checkHarness(_ context.Context, dir string, s *Summary) error {
 	s.count("servers that returned verdicts", float64(len(responded)), float64(setting.count(cluster.ServerRole)))
 	if len(setting.Faults) == 0 {
 		return nil
-	}
-	records, err := jsonfile.ReadLines[fault.Record](filepath.Join(dir, "faults.jsonl"))
-	if err != nil {
-		return err
 	}
 	effects, whole := expectedEffects(records)
 	// Faults that are still active at the end of the run are healed early, so only half must have lasted.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -41,13 +40,12 @@ type workerTally struct {
 	successors map[workerKind]int
 }
 
-func (u *shardSetup) readEvidence(dir string) (*shardEvidence, error) {
-	agents, ledgerErr := ledgersOf(dir)
-	writes, err := jsonfile.ReadLines[evidence.Entry](filepath.Join(dir, commitsFile))
-	if err := errors.Join(ledgerErr, err); err != nil {
+func (u *shardSetup) readEvidence(rec *recording) (*shardEvidence, error) {
+	writes, err := jsonfile.ReadLines[evidence.Entry](rec.path(commitsFile))
+	if err != nil {
 		return nil, err
 	}
-	return u.newEvidence(agents, writes), nil
+	return u.newEvidence(rec.agents, writes), nil
 }
 
 func (u *shardSetup) newEvidence(agents *evidence.Agents, writes []evidence.Entry) *shardEvidence {
@@ -57,7 +55,7 @@ func (u *shardSetup) newEvidence(agents *evidence.Agents, writes []evidence.Entr
 			calls = append(calls, call)
 		}
 	}
-	agents.Calls = calls
+	agents = &evidence.Agents{Calls: calls, Edges: agents.Edges, Steps: agents.Steps}
 	e := &shardEvidence{shardSetup: u, agents: agents, writes: writes, byKind: map[workerKind]*workerTally{}}
 	for _, kind := range e.kinds() {
 		e.byKind[kind] = &workerTally{successors: map[workerKind]int{}}
@@ -116,21 +114,20 @@ func (e *shardEvidence) noteTable(s *Summary) {
 }
 
 // check is the checker of the run with fencing.
-func (u *shardSetup) check(_ context.Context, dir string, s *Summary) error {
-	e, evidenceErr := u.readEvidence(dir)
-	setting, settingErr := ReadSetting(dir)
-	records, faultsErr := jsonfile.ReadLines[fault.Record](filepath.Join(dir, "faults.jsonl"))
-	reports, reportsErr := jsonfile.ReadLines[groupReport](filepath.Join(dir, reportsFile))
+func (u *shardSetup) check(_ context.Context, rec *recording, s *Summary) error {
+	e, evidenceErr := u.readEvidence(rec)
+	reports, reportsErr := jsonfile.ReadLines[groupReport](rec.path(reportsFile))
 	var windows []checker.Window
-	windowsErr := jsonfile.Read(filepath.Join(dir, windowsFile), &windows)
-	if err := errors.Join(evidenceErr, settingErr, faultsErr, reportsErr, windowsErr); err != nil {
+	windowsErr := jsonfile.Read(rec.path(windowsFile), &windows)
+	if err := errors.Join(evidenceErr, reportsErr, windowsErr); err != nil {
 		return err
 	}
+	setting, records := &rec.setting, rec.faults
 	checkSameClock(s, setting, e.agents)
 	rounds := float64(max(1, int(setting.Seconds/u.slowestRound().Seconds())))
 	committed := e.writes
 	if u.failsafe {
-		lost, err := e.checkFailsafe(dir, s, records, rounds)
+		lost, err := e.checkFailsafe(rec, s, rounds)
 		if err != nil {
 			return err
 		}
@@ -147,10 +144,10 @@ func (u *shardSetup) check(_ context.Context, dir string, s *Summary) error {
 	e.countCoverage(s, rounds)
 	var deliveriesErr, cursorErr error
 	if u.resizes {
-		deliveriesErr = checkDeliveries(dir, s, rounds)
+		deliveriesErr = checkDeliveries(rec, s, rounds)
 	}
 	if u.consumes {
-		cursorErr = u.checkCursor(dir, s, rounds)
+		cursorErr = u.checkCursor(rec, s, rounds)
 	}
 	return errors.Join(deliveriesErr, cursorErr)
 }
@@ -194,8 +191,8 @@ func (u *shardSetup) faultEffects(records []fault.Record) (effects []checker.Fau
 
 // checkControl is the checker of the control run. The checkers' findings are minimum counts there, except on the shards that
 // still check tokens.
-func (u *shardSetup) checkControl(_ context.Context, dir string, s *Summary) error {
-	e, err := u.readEvidence(dir)
+func (u *shardSetup) checkControl(_ context.Context, rec *recording, s *Summary) error {
+	e, err := u.readEvidence(rec)
 	if err != nil {
 		return err
 	}
@@ -207,7 +204,7 @@ func (u *shardSetup) checkControl(_ context.Context, dir string, s *Summary) err
 		return err == nil && number%2 == 0
 	})
 	s.add(checker.SinkOrder("PostgreSQL", fenced), checker.ShardEvidence(e.agents, e.writes))
-	return u.checkCursorControl(dir, s)
+	return u.checkCursorControl(rec, s)
 }
 
 func (e *shardEvidence) countAnomalies(s *Summary) {

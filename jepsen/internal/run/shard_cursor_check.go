@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
-	"path/filepath"
 	"regexp"
 
 	"github.com/weir-project/weir/jepsen/internal/checker"
@@ -13,9 +12,9 @@ import (
 )
 
 // checkCursor also requires that the events were a test for the cursors of both languages.
-func (u *shardSetup) checkCursor(dir string, s *Summary, rounds float64) error {
+func (u *shardSetup) checkCursor(rec *recording, s *Summary, rounds float64) error {
 	var e checker.CursorEvidence
-	if err := jsonfile.Read(filepath.Join(dir, cursorFile), &e); err != nil {
+	if err := jsonfile.Read(rec.path(cursorFile), &e); err != nil {
 		return err
 	}
 	s.add(checker.HandledOnce(&e))
@@ -34,7 +33,7 @@ func (u *shardSetup) checkCursor(dir string, s *Summary, rounds float64) error {
 	u.countByLanguage(s, "handled events", handled, 100*rounds)
 	u.countByLanguage(s, "batches that waited for a writer", e.Waits, 20*rounds)
 	s.count("events that were deleted", float64(e.Deleted), 100*rounds)
-	alarms, err := u.cursorAlarms(dir)
+	alarms, err := u.cursorAlarms(rec)
 	for worker, n := range alarms {
 		s.violate("the log of %s has %d lines in which a cursor is ahead of its ids, or has skipped events", worker, n)
 	}
@@ -44,10 +43,10 @@ func (u *shardSetup) checkCursor(dir string, s *Summary, rounds float64) error {
 var cursorAlarm = regexp.MustCompile(`(?m)^.*(SHARD_CURSOR_(AHEAD|SKIPPED|UNSAFE)|events have appeared behind the cursor).*$`)
 
 // cursorAlarms counts the lines in each worker's log by which a cursor doubts its ids.
-func (u *shardSetup) cursorAlarms(dir string) (map[string]int, error) {
+func (u *shardSetup) cursorAlarms(rec *recording) (map[string]int, error) {
 	alarms := map[string]int{}
 	for worker := range u.kindOf {
-		log, err := os.ReadFile(filepath.Join(dir, worker+".log"))
+		log, err := os.ReadFile(rec.path(worker + ".log"))
 		if err != nil {
 			return nil, err
 		}
@@ -72,14 +71,14 @@ func (u *shardSetup) countSkippedEvents(s *Summary, e *checker.CursorEvidence) {
 	u.countByLanguage(s, "events skipped without the wait", e.Skipped(), 1)
 }
 
-func (u *shardSetup) checkCursorControl(dir string, s *Summary) error {
+func (u *shardSetup) checkCursorControl(rec *recording, s *Summary) error {
 	var e checker.CursorEvidence
-	if err := jsonfile.Read(filepath.Join(dir, cursorFile), &e); err != nil {
+	if err := jsonfile.Read(rec.path(cursorFile), &e); err != nil {
 		return err
 	}
 	s.note("control run: the cursors do not wait for open writers")
 	u.countSkippedEvents(s, &e)
-	alarms, err := u.cursorAlarms(dir)
+	alarms, err := u.cursorAlarms(rec)
 	u.countByLanguage(s, "log lines that report skipped events", alarms, 0) // a process must read the table for 5 s without a break
 	return err
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -82,8 +81,8 @@ func (e *shardEvidence) leased() *evidence.Agents {
 }
 
 // checkFailsafe returns the writes that failovers have lost.
-func (e *shardEvidence) checkFailsafe(dir string, s *Summary, records []fault.Record, rounds float64) (lost []evidence.Entry, err error) {
-	failovers, err := jsonfile.ReadLines[checker.StoreFailover](filepath.Join(dir, failoversFile))
+func (e *shardEvidence) checkFailsafe(rec *recording, s *Summary, rounds float64) (lost []evidence.Entry, err error) {
+	failovers, err := jsonfile.ReadLines[checker.StoreFailover](rec.path(failoversFile))
 	if err != nil {
 		return nil, err
 	}
@@ -96,7 +95,7 @@ func (e *shardEvidence) checkFailsafe(dir string, s *Summary, records []fault.Re
 	s.count("writes that a failover lost", float64(len(lost)), 100*rounds)
 	s.count(checker.LostClaims, float64(succession.Figures[checker.LostClaims]), rounds)
 	s.count(checker.RevivedOwners, float64(succession.Figures[checker.RevivedOwners]), rounds)
-	e.checkOutages(s, records, rounds)
+	e.checkOutages(s, rec.faults, rounds)
 	for _, kind := range e.kinds() {
 		outcomes := map[string]float64{}
 		for i := range e.agents.Calls {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -175,9 +174,9 @@ func (d *deliveries) countChanges(s *Summary, rounds float64) {
 	s.count("shards that wrote after a change to a count that is no multiple", regrouped, rounds)
 }
 
-func checkDeliveries(dir string, s *Summary, rounds float64) error {
+func checkDeliveries(rec *recording, s *Summary, rounds float64) error {
 	var d deliveries
-	if err := jsonfile.Read(filepath.Join(dir, deliveriesFile), &d); err != nil {
+	if err := jsonfile.Read(rec.path(deliveriesFile), &d); err != nil {
 		return err
 	}
 	s.add(d.check())
@@ -186,10 +185,10 @@ func checkDeliveries(dir string, s *Summary, rounds float64) error {
 }
 
 // checkResizeControl makes the checkers' findings minimum counts.
-func (u *shardSetup) checkResizeControl(_ context.Context, dir string, s *Summary) error {
-	e, evidenceErr := u.readEvidence(dir)
+func (u *shardSetup) checkResizeControl(_ context.Context, rec *recording, s *Summary) error {
+	e, evidenceErr := u.readEvidence(rec)
 	var d deliveries
-	if err := errors.Join(evidenceErr, jsonfile.Read(filepath.Join(dir, deliveriesFile), &d)); err != nil {
+	if err := errors.Join(evidenceErr, jsonfile.Read(rec.path(deliveriesFile), &d)); err != nil {
 		return err
 	}
 	s.note("control run: the workers ignore the end of their leases, and the fence ignores shards of other counts")

@@ -35,8 +35,8 @@ func (f *shardFencing) injectUntilStale(ctx context.Context, faults *fault.Sched
 	}, 4*time.Minute)
 }
 
-func (u *shardSetup) checkUnfenced(_ context.Context, dir string, s *Summary) error {
-	e, err := u.readEvidence(dir)
+func (u *shardSetup) checkUnfenced(_ context.Context, rec *recording, s *Summary) error {
+	e, err := u.readEvidence(rec)
 	if err != nil {
 		return err
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -39,18 +38,14 @@ func modelState(c *weirv1.Change) string {
 	}
 }
 
-func checkStreamsAgainstLog(ctx context.Context, dir string, s *Summary) error {
-	return checkStreams(dir, s, func() (expected []checker.Change, _ error) {
-		setting, err := ReadSetting(dir)
-		if err != nil {
-			return nil, err
-		}
-		log, err := logOf(ctx, dir, setting)
+func checkStreamsAgainstLog(ctx context.Context, rec *recording, s *Summary) error {
+	return checkStreams(rec, s, func() (expected []checker.Change, _ error) {
+		log, err := logOf(ctx, rec)
 		if err != nil {
 			return nil, err
 		}
 		var before map[string]string
-		_, err = model.Replay(setting.Aged.accepted(model.Read(log)), func(m *model.Model) {
+		_, err = model.Replay(rec.setting.Aged.accepted(model.Read(log)), func(m *model.Model) {
 			now := m.Objects()
 			for object, state := range now {
 				if before[object] != state {
@@ -101,14 +96,14 @@ func (w *watching) savePlacements(ctx context.Context) error {
 	return jsonfile.WriteLines(w.path(placementsFile), begun)
 }
 
-func checkStreamsAgainstHistory(_ context.Context, dir string, s *Summary) error {
-	return checkStreams(dir, s, func() ([]checker.Change, error) {
-		return jsonfile.ReadLines[checker.Change](filepath.Join(dir, placementsFile))
+func checkStreamsAgainstHistory(_ context.Context, rec *recording, s *Summary) error {
+	return checkStreams(rec, s, func() ([]checker.Change, error) {
+		return jsonfile.ReadLines[checker.Change](rec.path(placementsFile))
 	})
 }
 
-func checkStreams(dir string, s *Summary, expect func() ([]checker.Change, error)) error {
-	path := filepath.Join(dir, streamsFile)
+func checkStreams(rec *recording, s *Summary, expect func() ([]checker.Change, error)) error {
+	path := rec.path(streamsFile)
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) { // the summary notes that the streams were skipped
 		return nil
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"sync"
 	"time"
 
@@ -170,12 +169,12 @@ func (f *follower) lookAt(ctx context.Context, api weirv1.DispatchersClient, d u
 	return nil
 }
 
-func checkWatches(_ context.Context, dir string, s *Summary) error {
-	seen, err := jsonfile.ReadLines[checker.WatchObservation](filepath.Join(dir, observationsFile))
+func checkWatches(_ context.Context, rec *recording, s *Summary) error {
+	seen, err := jsonfile.ReadLines[checker.WatchObservation](rec.path(observationsFile))
 	if err != nil {
 		return err
 	}
-	truth, err := jsonfile.ReadLines[checker.WatchObservation](filepath.Join(dir, changesFile))
+	truth, err := jsonfile.ReadLines[checker.WatchObservation](rec.path(changesFile))
 	if err != nil {
 		return err
 	}

@@ -59,7 +59,7 @@ type script interface {
 }
 
 // Check is a checker. It reads only the run directory, so that a retained run can be checked again.
-type Check func(ctx context.Context, dir string, s *Summary) error
+type Check func(ctx context.Context, rec *recording, s *Summary) error
 
 // Workloads returns the workloads that run under any choice of faults.
 func Workloads() []*Workload {
