@@ -1,14 +1,15 @@
 package history
 
 import (
-	"bufio"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"os"
+	"slices"
 	"sync"
+
+	"github.com/weir-project/weir/jepsen/internal/jsonfile"
 )
 
 // Recorder collects operations while they happen. It is safe for concurrent use.
@@ -90,10 +91,7 @@ func (r *Recorder) InFlight() []Operation {
 // It may be called more than once.
 func (r *Recorder) Close() ([]*Operation, error) {
 	r.mu.Lock()
-	open := make([]*Operation, 0, len(r.open))
-	for _, op := range r.open {
-		open = append(open, op)
-	}
+	open := slices.Collect(maps.Values(r.open))
 	r.mu.Unlock()
 	for _, op := range open {
 		r.End(op, Response{Outcome: Unknown, Reason: "STILL_OPEN"})
@@ -107,24 +105,7 @@ func (r *Recorder) Close() ([]*Operation, error) {
 }
 
 // Read returns the operations of a file.
-func Read(path string) (list []*Operation, err error) {
-	file, err := os.Open(path)
-	if err != nil {
-		return nil, fmt.Errorf("open history: %w", err)
-	}
-	defer func() { err = errors.Join(err, file.Close()) }()
-	decoder := json.NewDecoder(bufio.NewReaderSize(file, 1<<20))
-	for {
-		op := &Operation{}
-		switch err := decoder.Decode(op); {
-		case errors.Is(err, io.EOF):
-			return list, nil
-		case err != nil:
-			return nil, fmt.Errorf("read history %s, operation %d: %w", path, len(list), err)
-		}
-		list = append(list, op)
-	}
-}
+func Read(path string) ([]*Operation, error) { return jsonfile.ReadLines[*Operation](path) }
 
 // Returned is when an operation returned, 0 if it is still open.
 func (r *Recorder) Returned(id int) int64 {

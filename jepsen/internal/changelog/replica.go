@@ -1,13 +1,11 @@
 package changelog
 
 import (
-	"bufio"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
-	"os"
 	"strings"
+
+	"github.com/weir-project/weir/jepsen/internal/jsonfile"
 )
 
 // Replica is the expected result of replicating a log.
@@ -46,29 +44,22 @@ type readLine struct {
 }
 
 // Replay reads a complete log from its beginning.
-func Replay(path string) (r *Replica, err error) {
-	file, err := os.Open(path)
-	if err != nil {
-		return nil, fmt.Errorf("open change log: %w", err)
-	}
-	defer func() { err = errors.Join(err, file.Close()) }()
-	r = &Replica{
+func Replay(path string) (*Replica, error) {
+	r := &Replica{
 		Tables: map[string]map[string]map[string]string{}, Changes: map[string]int64{}, Keys: map[string][]string{},
 		Types: map[string]map[string]string{}, Truncates: map[string][]uint64{},
 	}
-	decoder := json.NewDecoder(bufio.NewReaderSize(file, 1<<20))
-	for n := 1; ; n++ {
-		var line readLine
-		switch err := decoder.Decode(&line); {
-		case errors.Is(err, io.EOF):
-			return r, nil
-		case err != nil:
-			return nil, fmt.Errorf("read change log %s, line %d: %w", path, n, err)
+	n := 0
+	for line, err := range jsonfile.Lines[*readLine](path) {
+		if err != nil {
+			return nil, err
 		}
-		if err := r.apply(&line); err != nil {
+		n++
+		if err := r.apply(line); err != nil {
 			return nil, fmt.Errorf("change log %s, line %d: %w", path, n, err)
 		}
 	}
+	return r, nil
 }
 
 func (r *Replica) apply(l *readLine) error {

@@ -186,23 +186,17 @@ type callKey struct {
 }
 
 func (a *Agents) parse(raw []byte) error {
-	open := map[callKey]int{}
-	for n := 1; len(raw) > 0; n++ {
-		end := bytes.IndexByte(raw, '\n')
-		torn := end < 0
-		if torn {
-			end = len(raw) - 1
-		}
+	open, n := map[callKey]int{}, 0
+	for line := range bytes.Lines(raw) {
+		n++
 		var l Line
-		err := unmarshal(raw[:end+1], &l)
-		raw = raw[end+1:]
-		if err != nil {
-			if torn {
-				continue
-			}
-			return fmt.Errorf("line %d: %w", n, err)
+		err := unmarshal(line, &l)
+		if err == nil {
+			err = a.add(&l, open)
+		} else if torn := !bytes.HasSuffix(line, []byte("\n")); torn {
+			break
 		}
-		if err := a.add(&l, open); err != nil {
+		if err != nil {
 			return fmt.Errorf("line %d: %w", n, err)
 		}
 	}

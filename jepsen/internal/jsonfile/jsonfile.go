@@ -3,10 +3,12 @@ package jsonfile
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"os"
 )
 
@@ -34,23 +36,39 @@ func Read(path string, into any) error {
 	return nil
 }
 
-// ReadLines reads a file of JSON lines.
-func ReadLines[T any](path string) (list []T, err error) {
-	file, err := os.Open(path)
-	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", path, err)
+// Lines yields the values of a file of JSON lines. It stops after yielding an error.
+func Lines[T any](path string) iter.Seq2[T, error] {
+	return func(yield func(T, error) bool) {
+		var none T
+		file, err := os.Open(path)
+		if err != nil {
+			yield(none, fmt.Errorf("read %s: %w", path, err))
+			return
+		}
+		defer file.Close() //nolint:errcheck // it was only read
+		decoder := json.NewDecoder(bufio.NewReaderSize(file, 1<<20))
+		for n := 1; ; n++ {
+			var line T
+			err := decoder.Decode(&line)
+			if err != nil && !errors.Is(err, io.EOF) {
+				yield(none, fmt.Errorf("read %s, line %d: %w", path, n, err))
+			}
+			if err != nil || !yield(line, nil) {
+				return
+			}
+		}
 	}
-	defer func() { err = errors.Join(err, file.Close()) }()
-	for decoder := json.NewDecoder(bufio.NewReaderSize(file, 1<<20)); ; {
-		var line T
-		switch err := decoder.Decode(&line); {
-		case errors.Is(err, io.EOF):
-			return list, nil
-		case err != nil:
-			return nil, fmt.Errorf("read %s, line %d: %w", path, len(list)+1, err)
+}
+
+// ReadLines reads a file of JSON lines.
+func ReadLines[T any](path string) (list []T, _ error) {
+	for line, err := range Lines[T](path) {
+		if err != nil {
+			return nil, err
 		}
 		list = append(list, line)
 	}
+	return list, nil
 }
 
 // WriteLines writes a file of JSON lines.
@@ -66,10 +84,7 @@ func WriteLines[T any](path string, list []T) error {
 			break
 		}
 	}
-	if cerr := file.Close(); err == nil {
-		err = cerr
-	}
-	if err != nil {
+	if err := cmp.Or(err, file.Close()); err != nil {
 		return fmt.Errorf("write %s: %w", path, err)
 	}
 	return nil

@@ -3,11 +3,11 @@ package model
 import (
 	"bufio"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"iter"
-	"os"
+
+	"github.com/weir-project/weir/jepsen/internal/jsonfile"
 )
 
 // Entry is a log entry as `weir log show -o json` prints it.
@@ -55,27 +55,4 @@ func Condense(document io.Reader, lines io.Writer) error {
 }
 
 // Read yields the entries of a file written by Condense. It stops after yielding an error.
-func Read(path string) iter.Seq2[*Entry, error] {
-	return func(yield func(*Entry, error) bool) {
-		file, err := os.Open(path)
-		if err != nil {
-			yield(nil, fmt.Errorf("open the log: %w", err))
-			return
-		}
-		defer file.Close() //nolint:errcheck // it was only read
-		in := json.NewDecoder(bufio.NewReaderSize(file, 1<<20))
-		for {
-			e := &Entry{}
-			switch err := in.Decode(e); {
-			case errors.Is(err, io.EOF):
-				return
-			case err != nil:
-				yield(nil, fmt.Errorf("read the log: %w", err))
-				return
-			}
-			if !yield(e, nil) {
-				return
-			}
-		}
-	}
-}
+func Read(path string) iter.Seq2[*Entry, error] { return jsonfile.Lines[*Entry](path) }
