@@ -17,6 +17,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
 const (
@@ -266,10 +268,8 @@ func (s *Server) awaitReady(ctx context.Context) error {
 		if status, ended := os.ReadFile(filepath.Join(s.Folder, "ended")); ended == nil {
 			return fmt.Errorf("the server ended with status %s", strings.TrimSpace(string(status)))
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, 20*time.Millisecond) {
 			return fmt.Errorf("%w: %w", context.Cause(ctx), err)
-		case <-time.After(20 * time.Millisecond):
 		}
 	}
 }

@@ -115,10 +115,7 @@ func nothing(context.Context) error { return nil }
 // repeated sends requests periodically until the fault is healed. Rejections are expected.
 func repeated(detail string, every time.Duration, send func(ctx context.Context)) Injection {
 	return during(detail, func(ctx context.Context) error {
-		for ctx.Err() == nil {
-			send(ctx)
-			sleep.For(ctx, every)
-		}
+		sleep.Repeat(ctx, every, func() { send(ctx) })
 		return nil
 	}, nothing)
 }

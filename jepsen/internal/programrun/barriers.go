@@ -140,7 +140,7 @@ func (r *run) cancelBarriers(ctx, lasting context.Context) error {
 			r.barrierDue[who] = r.now()
 		}
 	})
-	repeat(lasting, 100*time.Millisecond, func() {
+	sleep.Repeat(lasting, 100*time.Millisecond, func() {
 		if g, _ := r.observer.Group(lasting, group, nil); g.GetBarrier() != nil {
 			_, _ = r.client.CancelBarrier(ctx, group, g.GetBarrier().GetName(), false) // rejected once the action has begun
 			sleep.For(lasting, upTo(3*time.Second))

@@ -188,7 +188,7 @@ func (r *run) outage(do operation) operation {
 }
 
 func (r *run) killBackends(_, lasting context.Context) error {
-	repeat(lasting, time.Second, r.store.relay.endSessions)
+	sleep.Repeat(lasting, time.Second, r.store.relay.endSessions)
 	return nil
 }
 

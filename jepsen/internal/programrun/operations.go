@@ -50,7 +50,7 @@ func (r *run) operate(ctx context.Context, w program.Word) error {
 
 // insist repeats a call that faults may interrupt, as the manual tells its callers to.
 func insist[T any](ctx context.Context, call func() (T, error)) error {
-	return eventually(ctx, time.Minute, func() error {
+	return sleep.Until(ctx, time.Minute, func() error {
 		_, err := call()
 		return err
 	})
@@ -84,7 +84,7 @@ func (r *run) setTenant(ctx context.Context, key int, present bool) {
 func (r *run) signUps(ctx, lasting context.Context) error {
 	var visits sync.WaitGroup
 	key := 100
-	repeat(lasting, 200*time.Millisecond, func() {
+	sleep.Repeat(lasting, 200*time.Millisecond, func() {
 		own := key
 		key++
 		visits.Go(func() {
@@ -99,7 +99,7 @@ func (r *run) signUps(ctx, lasting context.Context) error {
 
 // returns lets the two calls for a tenant race.
 func (r *run) returns(ctx, lasting context.Context) error {
-	repeat(lasting, time.Second, func() {
+	sleep.Repeat(lasting, time.Second, func() {
 		var calls sync.WaitGroup
 		for _, key := range []int{6, 7} {
 			calls.Go(func() { r.setTenant(ctx, key, false) })
@@ -128,7 +128,7 @@ func (r *run) drain(ctx, lasting context.Context) error {
 }
 
 func (r *run) moves(_, lasting context.Context) error {
-	repeat(lasting, time.Second, func() {
+	sleep.Repeat(lasting, time.Second, func() {
 		shard, to := strconv.Itoa(rand.IntN(r.size())), r.cluster.Agents[rand.IntN(len(r.cluster.Agents))].Name
 		_, err := r.client.MoveShard(lasting, group, shard, to)
 		r.log.Printf("move shard %s to %s: %v", shard, to, err) // it may be there already
@@ -138,7 +138,7 @@ func (r *run) moves(_, lasting context.Context) error {
 
 // resize uses multiples of 4, so that no shard has the keys of both a troubled and a healthy tenant.
 func (r *run) resize(_, lasting context.Context) error {
-	repeat(lasting, 4*time.Second, func() {
+	sleep.Repeat(lasting, 4*time.Second, func() {
 		count := []uint32{4, 8, 12, 24}[rand.IntN(4)]
 		_, err := r.client.ResizeGroup(lasting, &weirv1.ResizeGroupRequest{Name: group, Count: count})
 		r.log.Printf("resize to %d: %v", count, err)

@@ -165,12 +165,12 @@ func (r *run) settle(ctx context.Context) []checker.Finding {
 		return nil
 	}
 	sleep.For(ctx, 2*sampleInterval)
-	if err := eventually(ctx, checker.AlarmAfterTrouble+10*time.Second, recovered); err != nil && ctx.Err() == nil {
+	if err := sleep.Until(ctx, checker.AlarmAfterTrouble+10*time.Second, recovered); err != nil && ctx.Err() == nil {
 		return []checker.Finding{{Rule: checker.RuleTruth, Subject: "no recovery", Detail: err.Error()}}
 	}
 	r.endProduction()
 	ended := r.now()
-	_ = eventually(ctx, 20*time.Second, func() error { // the rule Once reports what is left
+	_ = sleep.Until(ctx, 20*time.Second, func() error { // the rule Once reports what is left
 		s := r.latest()
 		if s.At < ended || slices.ContainsFunc(s.Waits, func(w checker.Wait) bool { return w.Kind == checker.WaitOfEvent }) {
 			return errors.New("events wait")
@@ -178,26 +178,6 @@ func (r *run) settle(ctx context.Context) []checker.Finding {
 		return nil
 	})
 	return nil
-}
-
-// eventually polls until try succeeds, and otherwise returns its last error.
-func eventually(ctx context.Context, timeout time.Duration, try func() error) error {
-	for end := time.Now().Add(timeout); ; sleep.For(ctx, 100*time.Millisecond) {
-		err := try()
-		if err == nil {
-			return nil
-		}
-		if time.Now().After(end) || ctx.Err() != nil {
-			return errors.Join(fmt.Errorf("after %v: %w", timeout, err), ctx.Err())
-		}
-	}
-}
-
-// repeat calls do with pauses, until ctx is done.
-func repeat(ctx context.Context, pause time.Duration, do func()) {
-	for ; ctx.Err() == nil; sleep.For(ctx, pause) {
-		do()
-	}
 }
 
 // upTo returns a random duration. Which process wins a race is not reproducible anyway, so no seed controls it.

@@ -15,6 +15,7 @@ import (
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/internal/checker"
 	"github.com/weir-project/weir/jepsen/internal/hosts"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
 // setUp returns when every shard runs, and no job is late. The run's time starts then.
@@ -32,7 +33,7 @@ func (r *run) setUp(ctx context.Context) (err error) {
 	if r.workers, err = startWorkers(ctx, r); err != nil {
 		return err
 	}
-	err = eventually(ctx, time.Minute, func() error {
+	err = sleep.Until(ctx, time.Minute, func() error {
 		g, err := r.observer.Group(ctx, group, nil)
 		if err == nil && (g.GetHealth() != "ok" || int(g.GetRunning()) != r.size()) {
 			return fmt.Errorf("the group has not started: %v", g)
@@ -43,7 +44,7 @@ func (r *run) setUp(ctx context.Context) (err error) {
 		err = r.store.pair.Follow(ctx)
 	}
 	if err == nil && r.program.Has("every") && !r.program.Has("midnight") {
-		err = eventually(ctx, time.Minute, func() error { return r.checkJobsAreOnTime(ctx) })
+		err = sleep.Until(ctx, time.Minute, func() error { return r.checkJobsAreOnTime(ctx) })
 	}
 	r.begin(r.keys())
 	r.log.Print("the run begins")
@@ -106,7 +107,7 @@ func (r *run) startServers(ctx context.Context) (err error) {
 	if err := errors.Join(err, observerErr, clientErr); err != nil {
 		return err
 	}
-	return eventually(ctx, time.Minute, func() error {
+	return sleep.Until(ctx, time.Minute, func() error {
 		status, err := r.observer.Status(ctx, false, nil)
 		if err == nil && status.GetLevel() == 1 {
 			return errors.New("the new cluster has not raised its feature level")

@@ -76,7 +76,7 @@ func (w *workers) install(p *cluster.Process, features []string) error {
 }
 
 func (w *workers) awaitRegistration(ctx context.Context, p *cluster.Process, after uint64) error {
-	return eventually(ctx, time.Minute, func() error {
+	return sleep.Until(ctx, time.Minute, func() error {
 		node, err := w.run.observer.Node(ctx, w.run.cluster.Node(p.Name), nil)
 		if err == nil && (node.GetIncarnation() <= after || node.GetStatus() != weirv1.NodeStatus_NODE_STATUS_LIVE) {
 			return fmt.Errorf("%s has not registered", p.Name)
@@ -86,7 +86,7 @@ func (w *workers) awaitRegistration(ctx context.Context, p *cluster.Process, aft
 }
 
 func (w *workers) supervise(ctx context.Context) {
-	repeat(ctx, 500*time.Millisecond, func() {
+	sleep.Repeat(ctx, 500*time.Millisecond, func() {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		for _, p := range w.run.cluster.Agents {
@@ -161,7 +161,7 @@ func (w *workers) replace(ctx context.Context, p *cluster.Process, change func([
 	}
 	defer w.release(p)
 	var old *weirv1.Node
-	err := eventually(ctx, time.Minute, func() (err error) {
+	err := sleep.Until(ctx, time.Minute, func() (err error) {
 		old, err = w.run.observer.Node(ctx, w.run.cluster.Node(p.Name), nil)
 		return err
 	})

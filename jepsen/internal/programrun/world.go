@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/jepsen/internal/checker"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
 // world is what the harness knows without asking Weir. All times are measured from began.
@@ -113,7 +114,7 @@ func (w *world) appendEvent(key int, marker string) {
 func (r *run) produce(ctx context.Context) {
 	const phases = 4
 	phase := 0
-	repeat(ctx, time.Second/phases, func() {
+	sleep.Repeat(ctx, time.Second/phases, func() {
 		var events []event
 		r.locked(func() {
 			for _, key := range slices.Sorted(maps.Keys(r.tenants)) {
@@ -153,7 +154,7 @@ func (r *run) records(ctx context.Context, complete bool) (*checker.ProgramRecor
 		e.NeedsAction = hasAction && !isLost
 		records.Endings = append(records.Endings, e.Ending)
 	}
-	return records, eventually(ctx, 30*time.Second, func() error { // the store may still be recovering
+	return records, sleep.Until(ctx, 30*time.Second, func() error { // the store may still be recovering
 		records.Handled, records.Actions = nil, nil
 		return r.store.read(ctx, records)
 	})

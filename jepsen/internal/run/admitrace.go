@@ -169,7 +169,7 @@ func (r *admitRace) dispatcherOf(ctx context.Context, table string) (uint64, err
 
 // finishRace waits until the dispatcher runs, records its placements, and drops the table.
 func (r *admitRace) finishRace(ctx context.Context, race *checker.Race, table string) error {
-	err := eventually(ctx, time.Minute, func() error {
+	err := sleep.Until(ctx, time.Minute, func() error {
 		h, err := r.admin.History(ctx, race.Dispatcher, nil)
 		if !steady(h.GetDispatcher()) {
 			return errors.Join(fmt.Errorf("dispatcher %d is not running", race.Dispatcher), err)

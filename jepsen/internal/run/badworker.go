@@ -17,6 +17,7 @@ import (
 	"github.com/weir-project/weir/jepsen/internal/caller"
 	"github.com/weir-project/weir/jepsen/internal/evidence"
 	"github.com/weir-project/weir/jepsen/internal/fault"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
 // BadWorker floods the servers with one group's certificate. It checks that the leader stays, that another group loses no lease, and
@@ -74,7 +75,7 @@ func (b *badWorkerRun) Prepare(ctx context.Context) (err error) {
 		return err
 	}
 	b.bad = &badworker.Worker{Group: badGroup, Addresses: b.cluster.Addresses(), Credentials: id.Credentials()}
-	return eventually(ctx, 2*time.Minute, func() (err error) {
+	return sleep.Until(ctx, 2*time.Minute, func() (err error) {
 		b.term, b.tokens, err = b.observe(ctx)
 		return err
 	})

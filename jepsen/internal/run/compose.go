@@ -132,7 +132,7 @@ func compose(ctx context.Context, o *Options, w *Workload) (err error) {
 // awaitLevel waits until the new cluster has raised its feature level to at least that of the previous release. The servers of that
 // release already respond before they have done so.
 func (c *composed) awaitLevel(ctx context.Context) error {
-	return eventually(ctx, 30*time.Second, func() error {
+	return sleep.Until(ctx, 30*time.Second, func() error {
 		status, err := c.admin.Status(ctx, false, nil)
 		if err == nil && status.GetLevel() < release.Newest.Level {
 			return fmt.Errorf("the new cluster is still at feature level %d", status.GetLevel())

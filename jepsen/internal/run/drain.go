@@ -11,6 +11,7 @@ import (
 	"github.com/weir-project/weir/jepsen/internal/changelog"
 	"github.com/weir-project/weir/jepsen/internal/checker"
 	"github.com/weir-project/weir/jepsen/internal/evidence"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
 // drained holds the outages of a drain and its total duration.
@@ -113,7 +114,7 @@ func (f *failover) fill(ctx context.Context, many int, node string) (ids []uint6
 // before its first write, and that write creates its table. The drain's bound allows for claims only, and they would have to share
 // the SQLite file's lock with those writes.
 func (f *failover) awaitIdle(ctx context.Context, end uint64) error {
-	return eventually(ctx, 5*time.Minute, func() error {
+	return sleep.Until(ctx, 5*time.Minute, func() error {
 		feed, err := f.admin.Changefeed(ctx, drainFeed, nil)
 		if at := feed.GetWatermark().GetTs(); err == nil && at < end {
 			err = fmt.Errorf("the watermark of %s is at %d of %d", drainFeed, at, end)

@@ -10,6 +10,7 @@ import (
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/internal/hosts"
 	"github.com/weir-project/weir/jepsen/internal/link"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/internal/workload"
 )
 
@@ -64,7 +65,7 @@ func (env *Environment) Reach(raw string) (string, error) {
 
 // awaitLeader returns the current leader.
 func (env *Environment) awaitLeader(ctx context.Context) (leader *cluster.Process, err error) {
-	err = eventually(ctx, time.Minute, func() error {
+	err = sleep.Until(ctx, time.Minute, func() error {
 		name := env.Observer.leader(ctx)
 		for _, leader = range env.cluster.Servers {
 			if leader.Name == name {

@@ -13,6 +13,7 @@ import (
 	"github.com/weir-project/weir/jepsen/internal/changelog"
 	"github.com/weir-project/weir/jepsen/internal/checker"
 	"github.com/weir-project/weir/jepsen/internal/evidence"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/internal/workload"
 )
 
@@ -196,7 +197,7 @@ func (f *failover) try(ctx context.Context, w *failureMode) error {
 // awaitWatermark waits until the watermark has advanced under the dispatcher's current placement. If owners keep dying before
 // that, the cluster takes it for a crash loop and delays the next start. A trial is meant to measure a single failure.
 func (f *failover) awaitWatermark(ctx context.Context, d *weirv1.Dispatcher) error {
-	return eventually(ctx, time.Minute, func() error {
+	return sleep.Until(ctx, time.Minute, func() error {
 		feed, err := f.admin.Changefeed(ctx, failoverFeed, nil)
 		if err == nil && feed.GetWatermarkAt() <= d.GetPlacedAt() {
 			err = fmt.Errorf("the watermark has not advanced since dispatcher %d was placed", d.GetId())
@@ -216,10 +217,8 @@ func (f *failover) awaitCluster(ctx context.Context) error {
 		if err == nil && live == len(f.cluster.Agents) {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, 100*time.Millisecond) {
 			return fmt.Errorf("%d of %d agents are live: %w", live, len(f.cluster.Agents), errors.Join(err, ctx.Err()))
-		case <-time.After(100 * time.Millisecond):
 		}
 	}
 }
@@ -242,10 +241,8 @@ func (f *failover) awaitWrites(ctx context.Context, after uint64) (*weirv1.Dispa
 			d.GetProgress().GetEpoch() == d.GetEpoch() && d.GetProgress().GetRows() > 0 {
 			return d, nil
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, 50*time.Millisecond) {
 			return nil, fmt.Errorf("the table is not written 60 s later: dispatcher %v: %w", d, errors.Join(err, ctx.Err()))
-		case <-time.After(50 * time.Millisecond):
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/jepsen/internal/changelog"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/internal/workload"
 )
 
@@ -93,7 +94,7 @@ func caughtUp(d *weirv1.Dispatcher, end uint64) bool {
 
 // awaitAll waits until there are dispatchers and all satisfy wanted.
 func (o *observer) awaitAll(ctx context.Context, timeout time.Duration, wanted func(*weirv1.Dispatcher) bool) error {
-	return eventually(ctx, timeout, func() error {
+	return sleep.Until(ctx, timeout, func() error {
 		list, err := o.dispatchers(ctx)
 		if len(list) == 0 {
 			return cmp.Or(err, errors.New("there are no dispatchers"))

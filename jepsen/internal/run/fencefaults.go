@@ -19,6 +19,7 @@ import (
 	"github.com/weir-project/weir/jepsen/internal/evidence"
 	"github.com/weir-project/weir/jepsen/internal/fault"
 	"github.com/weir-project/weir/jepsen/internal/network"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
 // nearby is the tolerance for a fault to count as hitting a lease expiry.
@@ -143,7 +144,7 @@ func (f *fenceFaults) working(ctx context.Context, agent string) bool {
 }
 
 func (f *fenceFaults) awaitWorking(ctx context.Context) error {
-	return eventually(ctx, time.Minute, func() error {
+	return sleep.Until(ctx, time.Minute, func() error {
 		if idle := slices.DeleteFunc(f.agents(), func(name string) bool { return f.working(ctx, name) }); len(idle) > 0 {
 			return fmt.Errorf("agents %v have no work", idle)
 		}

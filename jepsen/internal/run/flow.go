@@ -137,7 +137,7 @@ func (w *flow) Load(ctx context.Context) error {
 		admissions := &workload.Admissions{Clients: w.clients, Board: w.Board, Rate: w.rate, TwinShare: 20, Choose: w.race.Choose}
 		requestErr = admissions.Run(racing)
 	})
-	wait.Go(func() { w.sampleWatermark(ctx) })
+	wait.Go(func() { sleep.Repeat(ctx, 100*time.Millisecond, func() { w.mark(ctx) }) })
 	wait.Wait()
 	return errors.Join(feedErr, keeperErr, requestErr)
 }
@@ -175,14 +175,7 @@ func (w *flow) write(ctx context.Context) error {
 	return nil
 }
 
-// sampleWatermark samples the watermark until ctx is done.
-func (w *flow) sampleWatermark(ctx context.Context) {
-	for ctx.Err() == nil {
-		w.mark(ctx)
-		sleep.For(ctx, 100*time.Millisecond)
-	}
-}
-
+// mark samples the watermark.
 func (w *flow) mark(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()

@@ -18,6 +18,7 @@ import (
 	"github.com/weir-project/weir/jepsen/internal/caller"
 	"github.com/weir-project/weir/jepsen/internal/evidence"
 	"github.com/weir-project/weir/jepsen/internal/hosts"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
 // harness holds a cluster and the clients, recorder and summary that every run needs.
@@ -105,7 +106,7 @@ func (h *harness) start(ctx context.Context) error {
 			return err
 		}
 	}
-	err := eventually(ctx, time.Minute, func() error {
+	err := sleep.Until(ctx, time.Minute, func() error {
 		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 		defer cancel()
 		status, err := h.admin.Status(ctx, false, nil)
@@ -186,10 +187,8 @@ func (h *harness) awaitServing(ctx context.Context, bound time.Duration) error {
 		if crashed := h.cluster.Crashed(); len(crashed) > 0 {
 			return fmt.Errorf("start the cluster: %s", crashed[0])
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, 100*time.Millisecond) {
 			return errors.Join(fmt.Errorf("after %v, %d of %d agents are live", bound, live, len(h.cluster.Agents)), err)
-		case <-time.After(100 * time.Millisecond):
 		}
 	}
 }

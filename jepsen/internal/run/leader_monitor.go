@@ -11,6 +11,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/jepsen/history"
 	"github.com/weir-project/weir/jepsen/internal/jsonfile"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
 // state is a sample of the servers' status, stored as a line of states.jsonl.
@@ -39,13 +40,7 @@ func newLeaderMonitor(o *observer) *leaderMonitor {
 
 // run polls until ctx is done.
 func (m *leaderMonitor) run(ctx context.Context) {
-	for ctx.Err() == nil {
-		m.poll(ctx)
-		select {
-		case <-ctx.Done():
-		case <-time.After(50 * time.Millisecond):
-		}
-	}
+	sleep.Repeat(ctx, 50*time.Millisecond, func() { m.poll(ctx) })
 }
 
 // poll samples every server. If two claim leadership, the higher term wins.

@@ -18,6 +18,7 @@ import (
 	"github.com/weir-project/weir/jepsen/internal/fault"
 	"github.com/weir-project/weir/jepsen/internal/link"
 	"github.com/weir-project/weir/jepsen/internal/network"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
 // Lockout keeps one agent at a time from the source or the sink while it sends heartbeats. It checks that its work continues on the
@@ -118,7 +119,7 @@ func (l *lockout) Prepare(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	return eventually(ctx, time.Minute, func() error { return l.compare(ctx, nil) })
+	return sleep.Until(ctx, time.Minute, func() error { return l.compare(ctx, nil) })
 }
 
 // compare fails unless the tables are equal. It passes the result for each table to record, if that is set.
@@ -202,7 +203,7 @@ func (l *lockout) inject(ctx context.Context, faults *fault.Scheduler) error {
 		}
 		last := records[len(records)-1]
 		l.lockouts = append(l.lockouts, checker.Lockout{Kind: last.Kind, Agent: last.Targets[0], Begun: last.Begun, Mended: last.Mended})
-		if err := eventually(ctx, time.Minute, l.noneNamed); err != nil {
+		if err := sleep.Until(ctx, time.Minute, l.noneNamed); err != nil {
 			l.summary.violate("after %s: %v", kind.Name, err)
 		}
 	}
@@ -220,7 +221,7 @@ func (l *lockout) noneNamed() error {
 
 // Settle waits until the tables are equal.
 func (l *lockout) Settle(ctx context.Context) error {
-	if err := eventually(ctx, time.Minute, func() error { return l.compare(ctx, nil) }); err != nil {
+	if err := sleep.Until(ctx, time.Minute, func() error { return l.compare(ctx, nil) }); err != nil {
 		l.summary.violate("replication did not catch up: %v", err)
 	}
 	return nil

@@ -17,6 +17,7 @@ import (
 	"github.com/weir-project/weir/jepsen/internal/caller"
 	"github.com/weir-project/weir/jepsen/internal/checker"
 	"github.com/weir-project/weir/jepsen/internal/jsonfile"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/internal/workload"
 )
 
@@ -63,20 +64,10 @@ func newObserver(h *harness, view *workload.ClusterView) (*observer, error) {
 // run polls until ctx is done. Errors are ignored, because the next poll retries.
 func (o *observer) run(ctx context.Context) {
 	var wait sync.WaitGroup
-	every := func(d time.Duration, poll func(context.Context)) {
-		wait.Go(func() {
-			for ctx.Err() == nil {
-				poll(ctx)
-				select {
-				case <-ctx.Done():
-				case <-time.After(d):
-				}
-			}
-		})
-	}
-	every(200*time.Millisecond, func(ctx context.Context) { _ = o.pollDispatchers(ctx) })
-	every(time.Second, func(ctx context.Context) { _ = o.pollOperators(ctx, weirv1.OperatorState_OPERATOR_STATE_FINISHED) })
-	every(250*time.Millisecond, o.compareHashes)
+	every := func(d time.Duration, poll func()) { wait.Go(func() { sleep.Repeat(ctx, d, poll) }) }
+	every(200*time.Millisecond, func() { _ = o.pollDispatchers(ctx) })
+	every(time.Second, func() { _ = o.pollOperators(ctx, weirv1.OperatorState_OPERATOR_STATE_FINISHED) })
+	every(250*time.Millisecond, func() { o.compareHashes(ctx) })
 	wait.Wait()
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/jepsen/internal/checker"
 	"github.com/weir-project/weir/jepsen/internal/evidence"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
 // Settle waits until every dispatcher has passed the end of the source's WAL.
@@ -41,7 +42,7 @@ func (p *postgres) Settle(ctx context.Context) error {
 	if feed, err := p.admin.Changefeed(ctx, benchFeed, nil); err == nil && feed.GetReason() != "" {
 		p.summary.violate("the changefeed has failed: %s: %s", feed.GetReason(), feed.GetDetail())
 	}
-	if err := eventually(ctx, p.plan.arrive, func() error { return p.checkSkipped(ctx) }); err != nil {
+	if err := sleep.Until(ctx, p.plan.arrive, func() error { return p.checkSkipped(ctx) }); err != nil {
 		p.summary.violate("%v", err)
 	}
 	if err := p.execNumbered(ctx, "DROP TABLE "+keylessTable, 0); err != nil {
@@ -86,7 +87,7 @@ func (p *postgres) Collect(ctx context.Context) error {
 
 // verify checks the ledgers, and that killed agents have leaked no replication slot.
 func (p *postgres) verify(ctx context.Context, agents *evidence.Agents) error {
-	err := eventually(ctx, 30*time.Second, func() error {
+	err := sleep.Until(ctx, 30*time.Second, func() error {
 		slots, err := lines(ctx, p.upstream.db, "SELECT slot_name FROM pg_replication_slots")
 		if err == nil && len(slots) != 1 {
 			err = fmt.Errorf("the source has %q", slots)

@@ -10,6 +10,7 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 	"github.com/weir-project/weir/jepsen/internal/checker"
 	"github.com/weir-project/weir/jepsen/internal/fault"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
 // injectSinkFaults makes the sink lose commits, one fault at a time.
@@ -95,7 +96,7 @@ func (p *postgres) recoverFrom(ctx context.Context, kind string) error {
 		return err
 	}
 	// The name is taken until the slot has been dropped.
-	if err := eventually(ctx, p.plan.arrive, func() error { return p.create(ctx, "--existing-rows", "replace") }); err != nil {
+	if err := sleep.Until(ctx, p.plan.arrive, func() error { return p.create(ctx, "--existing-rows", "replace") }); err != nil {
 		return err
 	}
 	// The next faults should hit streaming dispatchers, not only this copy.
@@ -125,7 +126,7 @@ func (p *postgres) awaitVerdict(ctx context.Context) (feed *weirv1.Changefeed, e
 	if err := p.upstream.db.QueryRowContext(ctx, mark).Scan(&end); err != nil {
 		return nil, fmt.Errorf("mark the end of the WAL: %w", err)
 	}
-	err = eventually(ctx, p.plan.arrive, func() (err error) {
+	err = sleep.Until(ctx, p.plan.arrive, func() (err error) {
 		feed, err = p.admin.Changefeed(ctx, benchFeed, nil)
 		if err != nil {
 			return err

@@ -55,7 +55,7 @@ func (p *postgres) churnOnce(ctx context.Context, n int) error {
 // setStatus pauses or resumes the changefeed. Faults can interrupt the command, so it is repeated until the changefeed has the
 // status. A failed changefeed is left alone.
 func (p *postgres) setStatus(ctx context.Context, command string, want weirv1.ChangefeedStatus) error {
-	return eventually(ctx, p.plan.arrive, func() error {
+	return sleep.Until(ctx, p.plan.arrive, func() error {
 		feed, err := p.admin.Changefeed(ctx, benchFeed, nil)
 		if err != nil || feed.GetStatus() == want || feed.GetReason() != "" {
 			return err
@@ -66,7 +66,7 @@ func (p *postgres) setStatus(ctx context.Context, command string, want weirv1.Ch
 
 // setMember adds or drops a table unless an earlier attempt has taken effect.
 func (p *postgres) setMember(ctx context.Context, table string, member bool) error {
-	return eventually(ctx, p.plan.arrive, func() error {
+	return sleep.Until(ctx, p.plan.arrive, func() error {
 		all, err := p.Observer.dispatchers(ctx)
 		if err != nil || slices.ContainsFunc(all, func(d *weirv1.Dispatcher) bool { return d.GetTable() == table }) == member {
 			return err

@@ -18,6 +18,7 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 	"github.com/weir-project/weir/jepsen/internal/changelog"
 	"github.com/weir-project/weir/jepsen/internal/checker"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/internal/workload"
 )
 
@@ -117,17 +118,13 @@ func (r *replay) drive(ctx context.Context, plan replayPlan) error {
 
 // sampleHashes keeps recording the servers' hashes at the newest index that all have applied.
 func (r *replay) sampleHashes(ctx context.Context) {
-	for last := uint64(0); ctx.Err() == nil; {
+	for last := uint64(0); ctx.Err() == nil; sleep.For(ctx, 40*time.Millisecond) {
 		applied, _ := r.observer.applied(ctx)
 		if len(applied) == len(r.servers) {
 			if index := slices.Min(slices.Collect(maps.Values(applied))); index > last {
 				r.observer.hashesAt(ctx, index)
 				last = index
 			}
-		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(40 * time.Millisecond):
 		}
 	}
 }
@@ -249,10 +246,8 @@ func (r *replay) awaitRestart(ctx context.Context, server int) error {
 		if crashed := r.cluster.Crashed(); len(crashed) > 0 {
 			return errors.New(crashed[0])
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, 50*time.Millisecond) {
 			return fmt.Errorf("%s does not serve 60 s after its restart", r.servers[server].ID)
-		case <-time.After(50 * time.Millisecond):
 		}
 	}
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/weir-project/weir/jepsen/internal/evidence"
 	"github.com/weir-project/weir/jepsen/internal/hosts"
 	"github.com/weir-project/weir/jepsen/internal/jsonfile"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 	"github.com/weir-project/weir/jepsen/internal/standby"
 )
 
@@ -179,7 +180,7 @@ func (f *shardFencing) converge(ctx context.Context, avoid string) error {
 	if err := f.store.db.QueryRowContext(ctx, "SELECT coalesce(max(id), 0) FROM commits").Scan(&before); err != nil {
 		return err
 	}
-	return eventually(ctx, 90*time.Second, func() error {
+	return sleep.Until(ctx, 90*time.Second, func() error {
 		if f.control && f.consumes { // a cursor can notice its skipped events after the producers have stopped
 			f.resumeParked(ctx)
 		}

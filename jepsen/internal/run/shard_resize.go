@@ -14,6 +14,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/jepsen/internal/checker"
 	"github.com/weir-project/weir/jepsen/internal/jsonfile"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
 // The workload shard-resize is shard-fencing for an outbox whose group is resized without a break. Its shards come and go, so the evidence
@@ -111,7 +112,7 @@ type deliveries struct {
 }
 
 func (f *shardFencing) awaitEmptyOutbox(ctx context.Context) error {
-	return eventually(ctx, time.Minute, func() error {
+	return sleep.Until(ctx, time.Minute, func() error {
 		var waiting int
 		err := f.store.db.QueryRowContext(ctx, "SELECT count(*) FROM outbox").Scan(&waiting)
 		if err == nil && waiting > 0 {

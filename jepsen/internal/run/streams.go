@@ -87,7 +87,7 @@ func (env *Environment) startStreams(ctx context.Context, state func(*weirv1.Cha
 // finish lets every watcher reach the current index, and saves what they received.
 func (s *streams) finish(ctx context.Context) error {
 	var index uint64
-	err := eventually(ctx, 30*time.Second, func() error {
+	err := sleep.Until(ctx, 30*time.Second, func() error {
 		if index == 0 {
 			now, err := s.admin.Status(ctx, false, nil)
 			index = now.GetHeader().GetIndex()

@@ -3,25 +3,11 @@ package run
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync"
 	"time"
 
 	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
-
-// eventually polls until try succeeds. On a timeout it returns the last error.
-func eventually(ctx context.Context, timeout time.Duration, try func() error) error {
-	for end := time.Now().Add(timeout); ; sleep.For(ctx, 100*time.Millisecond) {
-		err := try()
-		if err == nil {
-			return nil
-		}
-		if time.Now().After(end) || ctx.Err() != nil {
-			return errors.Join(fmt.Errorf("after %v: %w", timeout, err), ctx.Err())
-		}
-	}
-}
 
 // task is background work that runs until its context is done.
 type task = func(context.Context) error

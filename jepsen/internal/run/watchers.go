@@ -88,10 +88,7 @@ func (w *watching) Load(ctx context.Context) error {
 	var wait sync.WaitGroup
 	for _, f := range w.followers {
 		wait.Go(func() {
-			for ctx.Err() == nil {
-				_ = f.poll(ctx, w.follow) // retried in the next iteration
-				sleep.For(ctx, 60*time.Millisecond)
-			}
+			sleep.Repeat(ctx, 60*time.Millisecond, func() { _ = f.poll(ctx, w.follow) }) // the next poll retries after an error
 		})
 	}
 	err := w.flow.Load(ctx)

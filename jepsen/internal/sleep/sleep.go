@@ -3,6 +3,8 @@ package sleep
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"time"
 )
 
@@ -13,5 +15,25 @@ func For(ctx context.Context, d time.Duration) bool {
 		return false
 	case <-time.After(d):
 		return true
+	}
+}
+
+// Until polls until try succeeds. On a timeout it returns the last error.
+func Until(ctx context.Context, timeout time.Duration, try func() error) error {
+	for end := time.Now().Add(timeout); ; For(ctx, 100*time.Millisecond) {
+		err := try()
+		if err == nil {
+			return nil
+		}
+		if time.Now().After(end) || ctx.Err() != nil {
+			return errors.Join(fmt.Errorf("after %v: %w", timeout, err), ctx.Err())
+		}
+	}
+}
+
+// Repeat calls do with a pause after each call, until ctx is done.
+func Repeat(ctx context.Context, pause time.Duration, do func()) {
+	for ; ctx.Err() == nil; For(ctx, pause) {
+		do()
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weir-project/weir/jepsen/history"
 	"github.com/weir-project/weir/jepsen/internal/caller"
+	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
 // Doer executes and records an operation.
@@ -214,12 +215,5 @@ func (l *RateLimiter) Wait(ctx context.Context, n int) bool {
 	l.next = l.next.Add(time.Duration(n) * l.period)
 	at := l.next
 	l.mu.Unlock()
-	timer := time.NewTimer(time.Until(at))
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-timer.C:
-		return ctx.Err() == nil
-	}
+	return sleep.For(ctx, time.Until(at)) && ctx.Err() == nil
 }
