@@ -38,8 +38,9 @@ func TestAnUpgradeRepairsTheFounderOfRelease040(t *testing.T) {
 	fails(t, n.upgrade("servers={s1,s2,s3}"), "unknown flag --chart-revision")
 	sh(t, n.upgrade("servers={s1,s2,s3}")+" --set image=$IMAGE")
 
+	sh(t, n.kubectl(`get configmap weir-servers -o jsonpath='{.data.s1\.yaml}' | grep '^join:'`))
 	n.deleteVolume(t, "s1")
-	await(t, n.kubectl("logs weir-server-s1-0 | grep SERVER_EXISTS"))
+	n.awaitLostVolume(t, "s1")
 	sh(t, n.upgrade("servers={s2,s3,s4}")+" --set image=$IMAGE")
 	n.requireMembers(t, "s2", "s3", "s4")
 
