@@ -25,14 +25,14 @@ func newCrashCluster(t *testing.T, level uint32) crashCluster {
 	return c
 }
 
-func (c crashCluster) group() fsm.Changefeed {
+func (c crashCluster) group() fsm.Group {
 	group, _ := c.s.Group("jobs")
 	return group
 }
 
 func (c crashCluster) shard(name string) (fsm.Table, fsm.Dispatcher) {
 	table, row, _ := c.s.Shard(c.group(), name)
-	return table, row
+	return table.Table, row
 }
 
 func (c crashCluster) crashes(name string) fsm.ShardCrashes {

@@ -79,25 +79,16 @@ func (d *data) Capacity(n *Node) uint64 {
 	if n.Group == "" {
 		return uint64(limit)
 	}
-	if group, _ := d.Group(n.Group); group.MaxPerWorker > 0 {
+	if group, _ := d.groupRow(n.Group); group.MaxPerWorker > 0 {
 		limit = min(limit, group.MaxPerWorker)
 	}
 	return uint64(limit)
 }
 
-// Groups yields the shard groups, oldest first, those being removed included.
-func (d *data) Groups() iter.Seq[Changefeed] {
-	return func(yield func(Changefeed) bool) {
-		d.changefeeds.all()(func(f Changefeed) bool { return !f.IsGroup() || yield(f) })
-	}
-}
-
-// Group looks up a shard group by name.
-func (d *data) Group(name string) (Changefeed, bool) {
-	if f, ok := d.ChangefeedOrGroup(name); ok && f.IsGroup() {
-		return f, true
-	}
-	return Changefeed{}, false
+// groupRow returns the row of a shard group, for the commands that change it.
+func (d *data) groupRow(name string) (Changefeed, bool) {
+	group, ok := d.Group(name)
+	return group.Changefeed, ok
 }
 
 // ChangefeedsAndGroups yields everything that has dispatchers to place, oldest first.
@@ -110,29 +101,6 @@ func (d *data) ChangefeedOrGroup(name string) (Changefeed, bool) {
 		return Changefeed{}, false
 	}
 	return d.ChangefeedByID(id)
-}
-
-// Shard looks up a group's shard by name, ignoring shards that are being removed.
-func (d *data) Shard(group Changefeed, name string) (Table, Dispatcher, bool) {
-	if t, ok := d.TableNamed(group, "", name); ok {
-		for row := range d.DispatchersOfTable(t.ID) {
-			return t, row, true
-		}
-	}
-	return Table{}, Dispatcher{}, false
-}
-
-// Shards yields a group's shards, oldest first, without those that are being removed.
-func (d *data) Shards(group ChangefeedID) iter.Seq2[Table, Dispatcher] {
-	return func(yield func(Table, Dispatcher) bool) {
-		for t := range d.Tables(group) {
-			for row := range d.DispatchersOfTable(t.ID) {
-				if !t.Dropping && !yield(t, row) {
-					return
-				}
-			}
-		}
-	}
 }
 
 // checkGroups verifies the rules at the top of this file.
@@ -148,7 +116,7 @@ func (d *data) checkGroups() error {
 		}
 	}
 	for group := range d.Groups() {
-		if err := d.checkGroup(group); err != nil {
+		if err := d.checkGroup(group.Changefeed); err != nil {
 			return err
 		}
 	}

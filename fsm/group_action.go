@@ -53,7 +53,7 @@ func (s *State) recordAction(group Changefeed) {
 // recordActions converts the state to level 9.
 func (s *State) recordActions() {
 	for _, group := range slices.Collect(s.Groups()) {
-		s.recordAction(group)
+		s.recordAction(group.Changefeed)
 	}
 }
 
@@ -63,7 +63,7 @@ func (d *data) checkActionRemoved(name string) Verdict {
 	if v := d.RequireLevel(Level9); !v.OK() {
 		return v
 	}
-	group, _ := d.Group(name)
+	group, _ := d.groupRow(name)
 	v := accepted(Facts{})
 	for _, kind := range []*Barrier{{}, {Checkpoint: true}} {
 		if n, found := d.workerWithAction(name, kind); found {

@@ -235,7 +235,7 @@ func (d *data) noticeOf(group ChangefeedID) BarrierNotice {
 // groupBarrierOrder returns the state of the newest barrier of a worker's group, as one order. Its Action is zero if there is nothing to
 // say. The leader adds the arrivals and the owners to a write order when it sends that.
 func (d *data) groupBarrierOrder(n *Node) BarrierOrder {
-	group, _ := d.Group(n.Group)
+	group, _ := d.groupRow(n.Group)
 	b, known := d.GroupBarrier(group.BarrierKey(group.Chain.TS))
 	o := BarrierOrder{Key: b.Key, Name: b.Name, Checkpoint: b.Checkpoint}
 	switch {

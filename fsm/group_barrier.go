@@ -232,7 +232,7 @@ func (m *RegisterNode) checkBarrierSupport(s *State) Verdict {
 	if m.Barriers != 0 {
 		return s.RequireLevel(Level8)
 	}
-	group, _ := s.Group(m.Group)
+	group, _ := s.groupRow(m.Group)
 	if b, open := s.OpenGroupBarrier(group.ID); open && b.Begun() && b.StopsShards() {
 		return rejected(BarrierBegun, s.barrierFacts(b))
 	}
@@ -241,7 +241,7 @@ func (m *RegisterNode) checkBarrierSupport(s *State) Verdict {
 
 // noteBarrierSupport is called for a node that has just registered.
 func (s *State) noteBarrierSupport(n *Node, x entryContext) {
-	group, found := s.Group(n.Group)
+	group, found := s.groupRow(n.Group)
 	if !found {
 		return
 	}

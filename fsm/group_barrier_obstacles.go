@@ -40,7 +40,7 @@ func (d *data) lastingObstacle(group *Changefeed, kind *Barrier) Verdict {
 	shards := 0
 	for t, row := range d.Shards(group.ID) {
 		if t.IsParked() {
-			return rejected(ShardParked, shardFacts(*group, t, row))
+			return rejected(ShardParked, shardFacts(*group, t.Table, row))
 		}
 		if shards++; shards > MaxBarrierShards {
 			f.Detail = tooManyShards

@@ -141,7 +141,7 @@ func TestRandomGroupBarriersReachEveryOutcomeAndSurviveSnapshots(t *testing.T) {
 }
 
 // newBarrierGroup runs the first shard of the group g, on a worker without an action.
-func newBarrierGroup(t *testing.T, shards *fsm.CreateGroup) (l *pinnedLog, group fsm.Changefeed, arrive func(number uint64) fsm.Reason) {
+func newBarrierGroup(t *testing.T, shards *fsm.CreateGroup) (l *pinnedLog, group fsm.Group, arrive func(number uint64) fsm.Reason) {
 	l = newPinnedLog(0, fsm.HighestLevel, fsm.HighestLevel)
 	l.apply(shards, &fsm.RegisterNode{Node: "g/w", Group: "g", LeaseMS: 2000, ClockClass: 1, Protocol: 1, Barriers: fsm.BarriersArrive})
 	group, _ = l.state.Group("g")
@@ -208,9 +208,9 @@ func TestABarrierHasALimitOfShards(t *testing.T) {
 	l, _, _ := newBarrierGroup(t, &fsm.CreateGroup{Name: "g", Shards: names})
 	l.do(&fsm.RequestBarrier{Group: "g", Name: "b"}, &fsm.ChangeShards{Group: "g", Add: []string{"one more"}})
 	group, _ := l.state.Group("g")
-	barriers := slices.Collect(l.state.GroupBarriers(&group))
+	barriers := slices.Collect(l.state.GroupBarriers(&group.Changefeed))
 	require.Len(t, barriers, 1)
 	require.Equal(t, fsm.BarrierVoid, barriers[0].Result)
 	require.Equal(t, "the group has more than 10,000 shards", barriers[0].CancelCause())
-	require.Equal(t, fsm.BarrierUnsupported, l.state.BarrierObstacle(&group).Reason)
+	require.Equal(t, fsm.BarrierUnsupported, l.state.BarrierObstacle(&group.Changefeed).Reason)
 }

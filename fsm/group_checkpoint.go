@@ -90,7 +90,7 @@ func (d *data) changeInterval(group *Changefeed, i CheckpointInterval) {
 
 // adoptInterval gives a group that has never had an interval that of a worker. It is called whenever the two may have come together.
 func (s *State) adoptInterval(name string) {
-	group, found := s.Group(name)
+	group, found := s.groupRow(name)
 	if !found || group.Checkpoints.Interval.Set {
 		return
 	}

@@ -97,7 +97,7 @@ func (s *State) addShard(group Changefeed, name string, x entryContext) {
 
 // groupNamed finds a group that is not being removed.
 func (s *State) groupNamed(name string) (Changefeed, Verdict) {
-	group, ok := s.Group(name)
+	group, ok := s.groupRow(name)
 	switch {
 	case !ok:
 		return group, rejected(UnknownGroup, Facts{Changefeed: name})

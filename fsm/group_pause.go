@@ -38,7 +38,7 @@ type ResumeGroup struct {
 func (m *ResumeGroup) apply(s *State, x entryContext) Verdict {
 	v := m.resume(s, x)
 	if v.OK() && s.avoidsHopelessBarriers() {
-		group, _ := s.Group(m.Name)
+		group, _ := s.groupRow(m.Name)
 		group.ResumedMS = s.meta.TimeMS
 		s.setChangefeed(group)
 	}
@@ -95,7 +95,7 @@ func (m *ResumeGroup) endPause(s *State, group Changefeed, x entryContext) Verdi
 	if group.stopped() {
 		group.Status, group.StatusAt, group.StatusBy = ChangefeedRunning, x.index, x.by
 	} else if i := slices.IndexFunc(all, func(t Table) bool { return t.isParkedByError() }); i >= 0 {
-		_, row, _ := s.Shard(group, all[i].Name)
+		_, row, _ := s.Shard(Group{group}, all[i].Name)
 		return rejected(ShardParked, shardFacts(group, all[i], row))
 	}
 	return s.retryGroup(group, all, (*Table).IsParked)

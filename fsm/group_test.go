@@ -10,7 +10,7 @@ import (
 )
 
 // groupCluster has the group jobs with the shards a and b, of which a is starting on a worker.
-func groupCluster(t *testing.T) (*cluster, fsm.Changefeed) {
+func groupCluster(t *testing.T) (*cluster, fsm.Group) {
 	c := newCluster(t, 1)
 	c.ok(&fsm.AnnounceServer{Server: "s1", HighestLevel: fsm.Level4})
 	c.ok(&fsm.SetFeatureLevel{Level: fsm.Level4})

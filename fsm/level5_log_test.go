@@ -232,7 +232,7 @@ func (l *pinnedLog) reshardCommand() fsm.Command {
 	}
 	var step fsm.ResizeStep
 	if group.Group.Kind == fsm.GroupCounted {
-		step = oneOf(r, l.state.ResizeSteps(&group, m.Count)...)
+		step = oneOf(r, l.state.ResizeSteps(&group.Changefeed, m.Count)...)
 	}
 	for _, row := range step.Sources {
 		m.Sources = append(m.Sources, row.ID)

@@ -139,8 +139,8 @@ func (d *data) pinObstacle(row Dispatcher, pinned NodeName) (Reason, explanation
 		return 0, explanation{}
 	}
 	unpin := fmt.Sprintf("weir dispatcher unpin %d", row.ID)
-	if group, shard, ok := d.ShardOf(row.ID); ok {
-		unpin = "weir group unpin " + GroupArguments(group, shard)
+	if shard, ok := d.ShardOf(row.ID); ok {
+		unpin = "weir group unpin " + GroupArguments(shard.Group, shard.Name)
 	}
 	return DispatcherPinned, says("%s is pinned to %s, which %s", d.DescribeDispatcher(row.ID), pinned.Describe(), why).
 		next("%s, or run: %s", remedy, unpin)

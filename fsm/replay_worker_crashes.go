@@ -111,7 +111,7 @@ func (d *data) justLostWorker(group ChangefeedID, n *Node, why endCause) bool {
 // replayCrash is called for a live worker that has expired or exited, before its placements end.
 func (s *State) replayCrash(n Node, why endCause) {
 	undetectedMS, slackMS := s.undetectedMS(&n, why)
-	group, exists := s.Group(n.Group)
+	group, exists := s.groupRow(n.Group)
 	nowMS := s.meta.TimeMS
 	lifeMS := nowMS - n.RegisteredMS - min(nowMS-n.RegisteredMS, undetectedMS)
 	c := &group.WorkerCrashes

@@ -100,7 +100,7 @@ func (d *data) checkResizable(group *Changefeed) Verdict {
 }
 
 func (m *RegisterNode) checkResizing(s *State) Verdict {
-	switch group, _ := s.Group(m.Group); {
+	switch group, _ := s.groupRow(m.Group); {
 	case m.Resizable && m.Group == "":
 		return malformed("only a group's worker can declare that it supports resizing")
 	case m.Resizable:
@@ -180,7 +180,7 @@ func (d *data) ShardsToReplace(group *Changefeed) uint32 {
 // shardsLeft counts the shards that do not have the group's count.
 func (d *data) shardsLeft(group *Changefeed) (left uint32) {
 	for t := range d.Shards(group.ID) {
-		if group.KeysOf(&t).Count != group.ShardCount() {
+		if group.KeysOf(&t.Table).Count != group.ShardCount() {
 			left++
 		}
 	}
@@ -219,7 +219,7 @@ func (d *data) ResizeSteps(group *Changefeed, count uint32) []ResizeStep {
 	var firsts []uint32
 	sets, joined := newNumberSets(count), make(map[ShardKeys]bool)
 	for t, row := range d.Shards(group.ID) {
-		k := group.KeysOf(&t)
+		k := group.KeysOf(&t.Table)
 		if k.Count == count {
 			continue
 		}
@@ -280,7 +280,7 @@ func (d *data) checkKeys(group *Changefeed) error {
 	var all, firstOfCount []ShardKeys
 	left, seen := d.shardsLeft(group), make(map[uint32]bool)
 	for t := range d.Shards(group.ID) {
-		k := group.KeysOf(&t)
+		k := group.KeysOf(&t.Table)
 		if k.Number >= k.Count || k.Name() != t.Name {
 			return violated(rule, "shard %s of group %s has the count %d", t.Name, group.Name, k.Count)
 		}

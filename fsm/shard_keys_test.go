@@ -40,7 +40,7 @@ func TestManyPredecessorsAreStoredAsOneWord(t *testing.T) {
 	for number := uint32(1); number < 600; number += 6 {
 		want = append(want, fsm.ShardKeys{Number: number, Count: 600})
 	}
-	require.Equal(t, want, shard.Descent.Predecessors.Of(group.KeysOf(&shard)))
+	require.Equal(t, want, shard.Descent.Predecessors.Of(group.KeysOf(&shard.Table)))
 }
 
 func TestSiblingsMergeIntoHalfTheCount(t *testing.T) {

@@ -111,7 +111,7 @@ func (s *State) noteRequest(command Command, x entryContext) {
 }
 
 func (d *data) feedOrGroup(name string) (Changefeed, bool) {
-	if group, found := d.Group(name); found {
+	if group, found := d.groupRow(name); found {
 		return group, true
 	}
 	return d.Changefeed(name)
@@ -175,7 +175,7 @@ func (d *data) resumedSubject(c *ResumeGroup) subject {
 
 // barrierSubject covers a name that was requested again, and an action that has begun.
 func (d *data) barrierSubject(c *CancelBarrier) subject {
-	group, _ := d.Group(c.Group)
+	group, _ := d.groupRow(c.Group)
 	b, _ := d.GroupBarrierNamed(&group, c.Name)
 	return subject{Facts{Changefeed: c.Group}.withBarrierName(c.Name), max(b.OpenedAt, b.BegunAt)}
 }

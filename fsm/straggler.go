@@ -96,7 +96,7 @@ func (d *data) succeeded(r *Straggler, whole map[ChangefeedID]bool) bool {
 		return true
 	}
 	// The keys of a shard that was split or merged belong to others now. Those of a named shard that was dropped belong to none.
-	group, exists := d.Group(r.Group)
+	group, exists := d.groupRow(r.Group)
 	if !exists || (len(r.Shards) > 0 && group.Group.Kind == GroupNamed) {
 		return false
 	}

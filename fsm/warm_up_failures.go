@@ -106,7 +106,7 @@ func (s *State) failWarmUp(op Operator, matches func(awaitedWarmUp) bool, why en
 	if i < 0 {
 		return
 	}
-	group, _ := s.Group(op.Changefeed)
+	group, _ := s.groupRow(op.Changefeed)
 	work := WarmUpSubject{Group: group.ID}
 	if !op.IsReshard() {
 		work.Shard = op.Dispatcher
@@ -148,7 +148,7 @@ func (s *State) endWarmUpsOn(n *Node, why endCause, x entryContext) {
 			s.failWarmUp(op, func(w awaitedWarmUp) bool { return w.Incarnation == n.Incarnation }, lost, x)
 		}
 	}
-	group, _ := s.Group(n.Group)
+	group, _ := s.groupRow(n.Group)
 	s.forgetWarmUpFailure(WarmUpSubject{Group: group.ID, Worker: n.Incarnation})
 }
 

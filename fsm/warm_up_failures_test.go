@@ -199,7 +199,7 @@ func TestAResizeContinuesAfterAStepThatWasAlreadyStoppingItsShards(t *testing.T)
 			require.NoError(t, err)
 			s.State = restored
 			if group, _ := s.Group("g"); want == fsm.OpDone {
-				require.NotZero(t, s.ShardsToReplace(&group), "the resize is not complete while the merge runs")
+				require.NotZero(t, s.ShardsToReplace(&group.Changefeed), "the resize is not complete while the merge runs")
 			}
 
 			s.report("g/a", 1, s.row(1).Epoch, fsm.ReportStopped)

@@ -39,29 +39,19 @@ func describeIncarnation(n NodeName, inc Incarnation) string {
 	return fmt.Sprintf("node %s, incarnation %s,", n, inc)
 }
 
-// ShardOf returns the names of the group and the shard that a dispatcher is, if it is one.
-func (d *data) ShardOf(id DispatcherID) (group, shard string, ok bool) {
-	row, _ := d.Dispatcher(id)
-	t, _ := d.Table(row.Table)
-	if feed, _ := d.ChangefeedByID(t.Changefeed); feed.IsGroup() {
-		return feed.Name, t.Name, true
-	}
-	return "", "", false
-}
-
 // DescribeDispatcher returns "shard NAME of group GROUP" for a shard, and otherwise "dispatcher ID".
 func (d *data) DescribeDispatcher(id DispatcherID) string {
-	if group, shard, ok := d.ShardOf(id); ok {
-		return "shard " + shard + " of group " + group
+	if shard, ok := d.ShardOf(id); ok {
+		return shard.String()
 	}
 	return fmt.Sprintf("dispatcher %d", id)
 }
 
 // ExplainVerdict is [Verdict.Explain], but names a shard where the verdict has only the id of its dispatcher.
 func (d *data) ExplainVerdict(v Verdict) (summary, cause, nextStep string) {
-	group, shard, isShard := d.ShardOf(v.Facts.Dispatcher)
+	shard, isShard := d.ShardOf(v.Facts.Dispatcher)
 	if format := shardSentences()[v.Reason]; isShard && format != nil && !v.External() {
-		e := format(v.Facts, "shard "+shard+" of group "+group, GroupArguments(group, shard))
+		e := format(v.Facts, shard.String(), GroupArguments(shard.Group, shard.Name))
 		return e.summary, e.cause, e.nextStep
 	}
 	return v.Explain()

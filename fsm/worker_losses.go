@@ -102,7 +102,7 @@ func (d *data) LossOfShard(shard DispatcherID) ShardLoss {
 
 // recordLoss is called for a live worker that has expired or exited, before its placements end.
 func (s *State) recordLoss(n *Node, why endCause) {
-	group, exists := s.Group(n.Group)
+	group, exists := s.groupRow(n.Group)
 	if !exists {
 		return
 	}
@@ -113,7 +113,7 @@ func (s *State) recordLoss(n *Node, why endCause) {
 	if why.reason == EndedByExpiry {
 		loss.SilentMS, loss.Inherited = uint64(n.LeaseMS), n.LastTick <= s.meta.BeganAt
 	}
-	if _, row, found := s.Shard(group, why.culprit); found && row.Incarnation == n.Incarnation {
+	if _, row, found := s.Shard(Group{group}, why.culprit); found && row.Incarnation == n.Incarnation {
 		loss.Culprit = row.ID
 	}
 	losses, repeats := 1, 0
@@ -154,7 +154,7 @@ func (s *State) recordSurvival(old *Node, bootID string) {
 	if old.Status != NodeStatusExpired || old.BootID != bootID || !strings.Contains(bootID, "/") {
 		return
 	}
-	group, _ := s.Group(old.Group)
+	group, _ := s.groupRow(old.Group)
 	var survived WorkerLoss
 	for l := range s.WorkerLosses(group.ID) {
 		if l.Incarnation == old.Incarnation {

@@ -38,7 +38,7 @@ func (r *leaderTerm) openCheckpoints(ctx context.Context, wasIdle map[fsm.Change
 			continue
 		}
 		idle[group.ID] = group.Chain
-		if chain, found := wasIdle[group.ID]; found && chain == group.Chain && view.CheckpointDue(&group, nowMS) {
+		if chain, found := wasIdle[group.ID]; found && chain == group.Chain && view.CheckpointDue(&group.Changefeed, nowMS) {
 			commands = append(commands, &fsm.RequestBarrier{Group: group.Name, Due: true})
 		}
 	}

@@ -54,7 +54,7 @@ func (s *setHistory) proposing(view *fsm.View, reports []fsm.PlacementReport) {
 		if !ok || reports[i].What != fsm.ReportRunning {
 			continue
 		}
-		if _, _, isShard := view.ShardOf(row.ID); isShard {
+		if _, isShard := view.ShardOf(row.ID); isShard {
 			row.Position = fsm.Position{} // its handler has not reported a number
 		}
 		s.added = append(s.added, addition{

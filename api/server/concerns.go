@@ -82,7 +82,7 @@ func (s *Server) concerns(ctx context.Context, view *fsm.View, wait time.Duratio
 	}
 	missing := s.MissingGroups(view)
 	for _, name := range slices.Sorted(maps.Keys(missing)) {
-		c.addGroup(fsm.Changefeed{Name: name}, new(missing[name]))
+		c.addGroup(fsm.Group{Name: name}, new(missing[name]))
 	}
 	c.checkRejectedNodes()
 	c.checkOperators()
@@ -142,7 +142,7 @@ func (c *concernList) addChangefeed(feed fsm.Changefeed, h *health.Health) {
 }
 
 // addGroup names no changefeed, node or dispatcher, because tools that know no groups would act on those.
-func (c *concernList) addGroup(group fsm.Changefeed, h *grouphealth.Health) {
+func (c *concernList) addGroup(group fsm.Group, h *grouphealth.Health) {
 	for i := range h.Concerns {
 		x := concernToProto("", &h.Concerns[i])
 		x.Subject, x.Group = groupSubject(group), group.Name

@@ -17,11 +17,11 @@ import (
 // evaluatedGroup is a group with its health, and the view that both come from. Its callers share it, and must not modify it.
 type evaluatedGroup struct {
 	view   *fsm.View
-	group  fsm.Changefeed
+	group  fsm.Group
 	health grouphealth.Health
 }
 
-type evaluateFunc func(context.Context, *fsm.View, fsm.Changefeed) (grouphealth.Health, error)
+type evaluateFunc func(context.Context, *fsm.View, fsm.Group) (grouphealth.Health, error)
 
 // evaluations holds the groups that are being evaluated.
 type evaluations struct {
@@ -48,7 +48,7 @@ func newEvaluations(evaluate evaluateFunc) *evaluations {
 }
 
 // await returns a group's health in view, or in a later one. It fails only if ctx ends.
-func (all *evaluations) await(ctx context.Context, view *fsm.View, group fsm.Changefeed) (*evaluatedGroup, error) {
+func (all *evaluations) await(ctx context.Context, view *fsm.View, group fsm.Group) (*evaluatedGroup, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -62,7 +62,7 @@ func (all *evaluations) await(ctx context.Context, view *fsm.View, group fsm.Cha
 	}
 }
 
-func (all *evaluations) join(view *fsm.View, group fsm.Changefeed) (*evaluationQueue, *evaluation) {
+func (all *evaluations) join(view *fsm.View, group fsm.Group) (*evaluationQueue, *evaluation) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	queue, index := all.queues[group.ID], view.Meta().Index

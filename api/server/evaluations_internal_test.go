@@ -31,7 +31,7 @@ func newSlowEvaluations(t *testing.T) *slowEvaluations {
 		s.views = append(s.views, state.View())
 		state.Apply(fsm.Entry{Index: index + 1, Term: 1})
 	}
-	s.evaluations = newEvaluations(func(ctx context.Context, view *fsm.View, _ fsm.Changefeed) (grouphealth.Health, error) {
+	s.evaluations = newEvaluations(func(ctx context.Context, view *fsm.View, _ fsm.Group) (grouphealth.Health, error) {
 		s.started = append(s.started, view.Meta().Index)
 		if err := clock.Sleep(ctx, clock.SystemTimers{}, time.Second); err != nil {
 			return grouphealth.Health{}, err
@@ -47,7 +47,7 @@ func (s *slowEvaluations) ask(index, want uint64, timeout time.Duration) {
 	s.callers.Go(func() {
 		ctx, cancel := context.WithTimeout(s.t.Context(), timeout)
 		defer cancel()
-		e, err := s.await(ctx, s.views[index], fsm.Changefeed{ID: 1})
+		e, err := s.await(ctx, s.views[index], fsm.Group{ID: 1})
 		if want == 0 {
 			assert.ErrorIs(s.t, err, context.DeadlineExceeded)
 		} else if assert.NoError(s.t, err) {

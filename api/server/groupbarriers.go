@@ -28,12 +28,12 @@ const turnWaitMS = 30_000
 // awaitTurn holds a request back while one of the interval's checkpoints is open, since a client cannot aim at the gaps between those,
 // and while a barrier in the stream is about to open. It is best effort: the proposal that follows meets any error again.
 func (s *Server) awaitTurn(ctx context.Context, req *weirv1.RequestBarrierRequest) {
-	hasTurn := func(view *fsm.View, group *fsm.Changefeed) bool {
-		other, found := view.BarrierInTheWay(group)
+	hasTurn := func(view *fsm.View, group *fsm.Group) bool {
+		other, found := view.BarrierInTheWay(&group.Changefeed)
 		if endsByItself := other.OfInterval() || other.Status == fsm.BarrierEnded; !found || !endsByItself {
 			return true
 		}
-		b, _ := view.GroupBarrierNamed(group, req.GetName())
+		b, _ := view.GroupBarrierNamed(&group.Changefeed, req.GetName())
 		return b.Begun() || b.Result == fsm.BarrierWritten // a retry, which opens nothing
 	}
 	if view, ok := s.host.AppliedView(); ok {
@@ -53,13 +53,13 @@ func (s *Server) awaitArrivals(ctx context.Context, op *weirv1.OperatorSpec) {
 	if !ok || op.GetKind() != weirv1.OperatorKind_OPERATOR_KIND_MOVE {
 		return
 	}
-	mayMove := func(view *fsm.View, group *fsm.Changefeed) bool {
+	mayMove := func(view *fsm.View, group *fsm.Group) bool {
 		b, open := view.OpenGroupBarrier(group.ID)
 		return !open || !b.GathersAllShards() || view.Meta().TimeMS-b.OpenedMS >= moveWaitMS
 	}
 	row, _ := view.Dispatcher(fsm.DispatcherID(op.GetDispatcher()))
 	shard, _ := view.Table(row.Table)
-	if group, found := view.ChangefeedByID(shard.Changefeed); found && !mayMove(view, &group) {
+	if group, found := view.GroupByID(shard.Changefeed); found && !mayMove(view, &group) {
 		_, _, _, _ = s.awaitGroup(ctx, &weirv1.GetGroupBarrierRequest{Group: group.Name, WaitMs: moveWaitMS}, mayMove) //nolint:dogsled // see above
 	}
 }
@@ -99,7 +99,7 @@ func (s *Server) GetGroupBarrier(ctx context.Context, req *weirv1.GetGroupBarrie
 	}
 	var b fsm.Barrier
 	number, known := req.GetNumber(), false
-	view, header, group, err := s.awaitGroup(ctx, req, func(view *fsm.View, group *fsm.Changefeed) bool {
+	view, header, group, err := s.awaitGroup(ctx, req, func(view *fsm.View, group *fsm.Group) bool {
 		b, known = findGroupBarrier(view, group, req.GetName(), number)
 		if known {
 			number = b.Key.At.TS // a shard may reopen a canceled barrier at once, which must not hide its end
@@ -127,14 +127,14 @@ func (s *Server) GetGroupBarrier(ctx context.Context, req *weirv1.GetGroupBarrie
 	return &weirv1.GetGroupBarrierResponse{Header: header, Barrier: out}, nil
 }
 
-func findGroupBarrier(view *fsm.View, group *fsm.Changefeed, name string, number uint64) (fsm.Barrier, bool) {
+func findGroupBarrier(view *fsm.View, group *fsm.Group, name string, number uint64) (fsm.Barrier, bool) {
 	if number == 0 {
-		return view.GroupBarrierNamed(group, name)
+		return view.GroupBarrierNamed(&group.Changefeed, name)
 	}
 	if b, _ := view.GroupBarrier(group.BarrierKey(number)); b.Name == name {
 		return b, true
 	}
-	for b := range view.GroupBarriers(group) {
+	for b := range view.GroupBarriers(&group.Changefeed) {
 		if b.Name == name && b.HasHadNumber(number) {
 			return b, true
 		}
@@ -154,14 +154,14 @@ func (s *Server) ListGroupBarriers(ctx context.Context, req *weirv1.ListGroupBar
 		return nil, apierror.UnknownGroup(view, req.GetGroup())
 	}
 	resp := &weirv1.ListGroupBarriersResponse{Header: header}
-	for b := range view.GroupBarriers(&group) {
+	for b := range view.GroupBarriers(&group.Changefeed) {
 		resp.Barriers = append(resp.Barriers, s.renderGroupBarrier(view, group, b))
 	}
 	return resp, nil
 }
 
 // renderGroupBarrier leaves out the arrivals.
-func (s *Server) renderGroupBarrier(view *fsm.View, group fsm.Changefeed, b fsm.Barrier) *weirv1.GroupBarrier {
+func (s *Server) renderGroupBarrier(view *fsm.View, group fsm.Group, b fsm.Barrier) *weirv1.GroupBarrier {
 	out := render.GroupBarrier(view, group.Name, b, s.config.Wall())
 	if b.Status != fsm.BarrierEnded {
 		render.AddBarrierWait(out, s.groupEvaluator(view, group).WaitOf(b))

@@ -13,7 +13,7 @@ import (
 // changefeedOrGroupNamed resolves a list's filter.
 func changefeedOrGroupNamed(view *fsm.View, name string) (fsm.Changefeed, error) {
 	if group, ok := view.Group(name); ok {
-		return group, nil
+		return group.Changefeed, nil
 	}
 	return commands.ChangefeedNamed(view, name)
 }
@@ -24,9 +24,8 @@ func listsNode(n *fsm.Node, group string, includeGroups bool) bool {
 }
 
 func isShard(view *fsm.View, row fsm.Dispatcher) bool {
-	t, _ := view.Table(row.Table)
-	feed, _ := view.ChangefeedByID(t.Changefeed)
-	return feed.IsGroup()
+	_, found := view.ShardOf(row.ID)
+	return found
 }
 
 // countWork sets the counts of a status. Every client requests the status, so this reads no dispatcher that is placed.

@@ -16,7 +16,7 @@ import (
 )
 
 // evaluateGroup computes a group's health. Call it through s.evaluations.
-func (s *Server) evaluateGroup(ctx context.Context, view *fsm.View, group fsm.Changefeed) (grouphealth.Health, error) {
+func (s *Server) evaluateGroup(ctx context.Context, view *fsm.View, group fsm.Group) (grouphealth.Health, error) {
 	before := s.host.Leadership()
 	evaluator := s.groupEvaluator(view, group)
 	evaluator.Abandoned = func() bool { return ctx.Err() != nil }
@@ -38,7 +38,7 @@ func (s *Server) Observe(ctx context.Context, view *fsm.View, wait time.Duration
 	return byName, concerns, err
 }
 
-func (s *Server) groupEvaluator(view *fsm.View, group fsm.Changefeed) *grouphealth.Evaluator {
+func (s *Server) groupEvaluator(view *fsm.View, group fsm.Group) *grouphealth.Evaluator {
 	in := grouphealth.Input{View: view, WallMS: s.config.Wall(), Rejections: s.rejectionsOf(view, group.Name)}
 	if s.host.Leadership().Leading {
 		in.Progress = s.leader.Progress
@@ -62,7 +62,7 @@ func (s *Server) groupEvaluator(view *fsm.View, group fsm.Changefeed) *groupheal
 	return grouphealth.New(in, group)
 }
 
-func groupSubject(group fsm.Changefeed) string { return "group " + group.Name }
+func groupSubject(group fsm.Group) string { return "group " + group.Name }
 
 // renderGroup renders a group with its counts, health and concerns.
 func (s *Server) renderGroup(e *evaluatedGroup) *weirv1.Group {
@@ -98,7 +98,7 @@ func (s *Server) MissingGroups(view *fsm.View) map[string]grouphealth.Health {
 	missing := map[string]grouphealth.Health{}
 	for name := range names {
 		if _, exists := view.Group(name); !exists && name != "" {
-			missing[name] = s.groupEvaluator(view, fsm.Changefeed{Name: name}).EvaluateMissing()
+			missing[name] = s.groupEvaluator(view, fsm.Group{Name: name}).EvaluateMissing()
 		}
 	}
 	return missing
@@ -110,7 +110,7 @@ func (s *Server) explainUnknownGroup(view *fsm.View, name string) error {
 	if name == "" { // the rejections under this name are those of agents and unknown groups, which a team must not see
 		return apierror.UnknownGroup(view, name)
 	}
-	for _, f := range s.groupEvaluator(view, fsm.Changefeed{Name: name}).EvaluateMissing().Concerns {
+	for _, f := range s.groupEvaluator(view, fsm.Group{Name: name}).EvaluateMissing().Concerns {
 		if f.NeedsAction {
 			return &apierror.RejectedError{
 				Verdict: fsm.Verdict{Reason: fsm.UnknownGroup, Facts: fsm.Facts{Changefeed: name}, Index: view.Meta().Index},
@@ -121,9 +121,9 @@ func (s *Server) explainUnknownGroup(view *fsm.View, name string) error {
 	return apierror.UnknownGroup(view, name)
 }
 
-func countedGroup(view *fsm.View, group fsm.Changefeed, h *grouphealth.Health) *weirv1.Group {
-	out := render.Group(group)
-	out.ResizeLeft = view.ShardsToReplace(&group)
+func countedGroup(view *fsm.View, group fsm.Group, h *grouphealth.Health) *weirv1.Group {
+	out := render.Group(group.Changefeed)
+	out.ResizeLeft = view.ShardsToReplace(&group.Changefeed)
 	out.Shards, out.Running, out.Parked, out.Workers = uint32(h.Shards), uint32(h.Running), uint32(h.Parked), uint32(h.Workers)
 	out.ParkedOnRequest = uint32(h.ParkedOnRequest)
 	return out

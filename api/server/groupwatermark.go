@@ -11,7 +11,7 @@ import (
 
 // GetWatermark implements weir.v1.
 func (s *Server) GetWatermark(ctx context.Context, req *weirv1.GetWatermarkRequest) (*weirv1.GetWatermarkResponse, error) {
-	view, header, group, err := s.awaitGroup(ctx, req, func(_ *fsm.View, group *fsm.Changefeed) bool {
+	view, header, group, err := s.awaitGroup(ctx, req, func(_ *fsm.View, group *fsm.Group) bool {
 		return int64(group.Watermark.TS) >= req.GetAtLeast()
 	})
 	if err != nil {
@@ -21,7 +21,7 @@ func (s *Server) GetWatermark(ctx context.Context, req *weirv1.GetWatermarkReque
 }
 
 // watermarkHolder returns nil unless this server leads, and has tried to advance the watermark.
-func (s *Server) watermarkHolder(view *fsm.View, group fsm.Changefeed) *weirv1.WatermarkHolder {
+func (s *Server) watermarkHolder(view *fsm.View, group fsm.Group) *weirv1.WatermarkHolder {
 	info, ok := s.leader.Watermark(group.ID)
 	if !ok {
 		return nil

@@ -44,8 +44,8 @@ func (s *Server) ListTroubledSpans(ctx context.Context, req *weirv1.ListTroubled
 		}
 	}
 	for _, feed := range feeds {
-		if feed.IsGroup() {
-			stalled, lagging := s.troubledShards(view, feed)
+		if group, ok := view.GroupByID(feed.ID); ok {
+			stalled, lagging := s.troubledShards(view, group)
 			add(&resp.Stalled, stalled)
 			add(&resp.Lagging, lagging)
 			continue
@@ -64,7 +64,7 @@ func selectWork(view *fsm.View, visible scope.Scope, req *weirv1.ListTroubledSpa
 	name := req.GetChangefeed()
 	for group := range view.Groups() {
 		if visible.Has(group.Name) && (name == group.Name || name == "" && req.GetIncludeGroups()) {
-			selected = append(selected, group)
+			selected = append(selected, group.Changefeed)
 		}
 	}
 	switch {
@@ -79,7 +79,7 @@ func selectWork(view *fsm.View, visible scope.Scope, req *weirv1.ListTroubledSpa
 }
 
 // troubledShards returns the shards of a group that run, but do not work.
-func (s *Server) troubledShards(view *fsm.View, group fsm.Changefeed) (stalled, lagging []fsm.DispatcherID) {
+func (s *Server) troubledShards(view *fsm.View, group fsm.Group) (stalled, lagging []fsm.DispatcherID) {
 	evaluator := s.groupEvaluator(view, group)
 	for _, row := range view.Shards(group.ID) {
 		if row.Phase != fsm.Running || evaluator.Working(row) {

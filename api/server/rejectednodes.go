@@ -85,7 +85,7 @@ func (in *intake) noteClose(closed *weirv1.Close) {
 }
 
 // noteCountMismatch records the one rejection that workers decide by themselves.
-func (s *Server) noteCountMismatch(ctx context.Context, group *fsm.Changefeed) {
+func (s *Server) noteCountMismatch(ctx context.Context, group *fsm.Group) {
 	expected, err := strconv.ParseUint(cmp.Or(metadata.ValueFromIncomingContext(ctx, shardkey.MetaExpectedCount)...), 10, 32)
 	caller, secure := ctx.Value(callerKey{}).(identity.Identity)
 	if err != nil || expected == uint64(group.ShardCount()) || secure && caller.Role != identity.Worker {

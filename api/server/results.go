@@ -99,8 +99,8 @@ func (s *Server) shardsNamedBy(req any) (names []string) {
 	}
 	named, _ := targetsOf(req)
 	for _, id := range named.dispatchers {
-		if group, shard, ok := view.ShardOf(fsm.DispatcherID(id)); ok {
-			names = append(names, group+"/"+shard)
+		if shard, ok := view.ShardOf(fsm.DispatcherID(id)); ok {
+			names = append(names, shard.Group+"/"+shard.Name)
 		}
 	}
 	return names

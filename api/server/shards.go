@@ -69,8 +69,8 @@ func (s *Server) ListShards(ctx context.Context, req *weirv1.ListShardsRequest) 
 
 // selectShards returns the shard with the given name or, without one, View.Shards from a page's start on. It does not look up the
 // dispatchers of earlier pages.
-func selectShards(view *fsm.View, group fsm.Changefeed, name string, after fsm.TableID) iter.Seq2[fsm.Table, fsm.Dispatcher] {
-	return func(yield func(fsm.Table, fsm.Dispatcher) bool) {
+func selectShards(view *fsm.View, group fsm.Group, name string, after fsm.TableID) iter.Seq2[fsm.Shard, fsm.Dispatcher] {
+	return func(yield func(fsm.Shard, fsm.Dispatcher) bool) {
 		if name != "" {
 			if t, d, ok := view.Shard(group, name); ok {
 				yield(t, d)
@@ -130,9 +130,9 @@ func (s *Server) GetOwner(ctx context.Context, req *weirv1.GetOwnerRequest) (*we
 }
 
 // shardOfKey reads the whole group only while the key's shard has another count than the group.
-func shardOfKey(view *fsm.View, group *fsm.Changefeed, key string) string {
+func shardOfKey(view *fsm.View, group *fsm.Group, key string) string {
 	name := shardkey.ShardOf(key, group.ShardCount())
-	if t, ok := view.TableNamed(*group, "", name); !group.IsResized() || (ok && group.KeysOf(&t).Count == group.ShardCount()) {
+	if t, ok := view.TableNamed(group.Changefeed, "", name); !group.IsResized() || (ok && group.KeysOf(&t).Count == group.ShardCount()) {
 		return name
 	}
 	hash := shardkey.Hash(key)

@@ -50,8 +50,8 @@ const contactPeriod = 100 * time.Millisecond
 // awaitGroup returns the first state that satisfies done, or the last one within wait_ms. Each applied entry wakes it. A server that
 // loses its leadership meanwhile continues as a follower, since its later states are still newer than the call.
 func (s *Server) awaitGroup(
-	ctx context.Context, req groupWait, done func(*fsm.View, *fsm.Changefeed) bool,
-) (view *fsm.View, header *weirv1.ResponseHeader, group fsm.Changefeed, err error) {
+	ctx context.Context, req groupWait, done func(*fsm.View, *fsm.Group) bool,
+) (view *fsm.View, header *weirv1.ResponseHeader, group fsm.Group, err error) {
 	view, header, err = s.view(ctx, req)
 	if err != nil {
 		return nil, nil, group, err
@@ -66,7 +66,7 @@ func (s *Server) awaitGroup(
 			return nil, nil, group, err
 		}
 		var exists bool
-		if group, exists = view.ChangefeedByID(first.ID); !exists {
+		if group, exists = view.GroupByID(first.ID); !exists {
 			return nil, nil, group, apierror.UnknownGroup(view, req.GetGroup())
 		}
 		if done(view, &group) || waiting.Err() != nil {

@@ -221,7 +221,7 @@ func showReports(w *world, _ *args, p *printer) error {
 		all = slices.AppendSeq(all, v.Barriers(feed.ID))
 	}
 	for group := range v.Groups() {
-		all = slices.AppendSeq(all, v.GroupBarriers(&group))
+		all = slices.AppendSeq(all, v.GroupBarriers(&group.Changefeed))
 	}
 	for _, b := range all {
 		p.line("barrier opened at %d: recorded=%t writer=%s", b.OpenedAt, b.Record.Started, quote(string(b.Record.WriterNode)))

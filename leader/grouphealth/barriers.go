@@ -65,7 +65,7 @@ func (e *Evaluator) barriers() *Barriers {
 		return nil
 	}
 	sum := &Barriers{Opened: e.group.Chain.TS, CheckpointOverdueMS: e.checkpointOverdueMS()}
-	for b := range e.View.GroupBarriers(&e.group) {
+	for b := range e.View.GroupBarriers(&e.group.Changefeed) {
 		if b.Result == fsm.BarrierWritten && !b.OfInterval() {
 			sum.SinceCompletedMS = new(e.meta.TimeMS - b.EndedMS)
 			break
@@ -100,7 +100,7 @@ func (e *Evaluator) WaitOf(b fsm.Barrier) BarrierWait {
 
 func (e *Evaluator) waitForAction(b fsm.Barrier) BarrierWait {
 	row, _ := e.View.Dispatcher(b.Writer)
-	t, _ := e.View.Table(row.Table)
+	t, _ := e.View.ShardOf(row.ID)
 	node, _ := e.View.NodeOf(b.WriterIncarnation)
 	actor := &Actor{Shard: t.Name, Node: string(node.Name), RunningMS: e.meta.TimeMS - b.GrantedMS}
 	if report := e.reportOf(row); report.StallReason == ReasonBarrierActionFailed {
@@ -144,7 +144,7 @@ func (e *Evaluator) missingShards(b fsm.Barrier) []Missing {
 }
 
 func (e *Evaluator) missing(b fsm.Barrier, row fsm.Dispatcher) Missing {
-	t, _ := e.View.Table(row.Table)
+	t, _ := e.View.ShardOf(row.ID)
 	node, _ := e.View.NodeOf(row.Incarnation)
 	m, report := Missing{Shard: t.Name, Node: string(node.Name)}, e.reportOf(row)
 	switch {
@@ -176,7 +176,7 @@ func (e *Evaluator) missing(b fsm.Barrier, row fsm.Dispatcher) Missing {
 func (e *Evaluator) barrierProblems(c *census) []problem {
 	type kind struct{ isCheckpoint, isOfInterval bool }
 	hasLater := map[kind]bool{}
-	for b := range e.View.GroupBarriers(&e.group) {
+	for b := range e.View.GroupBarriers(&e.group.Changefeed) {
 		switch k := (kind{b.Checkpoint, b.OfInterval()}); {
 		case b.Status != fsm.BarrierEnded:
 			if f, found := e.waitingBarrier(c, b); found {
@@ -200,7 +200,7 @@ func (e *Evaluator) waitingBarrier(c *census, b fsm.Barrier) (concern.Concern, b
 	}
 	openMS := e.meta.TimeMS - b.OpenedMS
 	// No outage cancels a barrier in the stream, so the shards that have found it wait for a person.
-	isObstructed := !b.Requested() && !b.Begun() && (c.obstructing.count > 0 || e.View.BarrierOutage(&e.group).Code != 0)
+	isObstructed := !b.Requested() && !b.Begun() && (c.obstructing.count > 0 || e.View.BarrierOutage(&e.group.Changefeed).Code != 0)
 	isBrief := !isObstructed && openMS < min(briefBarrierMS, (b.DeadlineMS-b.OpenedMS)/4)
 	if isBrief && !b.Begun() {
 		return concern.Concern{}, false

@@ -14,7 +14,7 @@ import (
 // A worker can send a warning in place of a stall, as the Python package does for a session's uncommitted writes. Such a shard counts
 // as working, but its group is not ok.
 
-func (e *Evaluator) countCatching(c *census, t fsm.Table, row fsm.Dispatcher, p *session.Progress) {
+func (e *Evaluator) countCatching(c *census, t fsm.Shard, row fsm.Dispatcher, p *session.Progress) {
 	if p.StallReason == session.ReasonErrorsCaught {
 		c.addTroubled(&c.catching, session.ReasonErrorsCaught, t, row, e.before(time.Duration(p.StateAgeMS)*time.Millisecond))
 		if c.catching.row.ID == row.ID {

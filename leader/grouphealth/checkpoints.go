@@ -56,7 +56,7 @@ func (e *Evaluator) checkpointProblems() []problem {
 func (e *Evaluator) whyOverdue() (cause, nextStep, shard string) {
 	b, isOpen := e.View.OpenGroupBarrier(e.group.ID)
 	if !isOpen {
-		if v := e.View.CheckpointObstacle(&e.group); !v.OK() {
+		if v := e.View.CheckpointObstacle(&e.group.Changefeed); !v.OK() {
 			summary, _, next := v.Explain()
 			return "none can open: " + strings.TrimSuffix(summary, "."), advice.Sentence(next), v.Facts.Table
 		}

@@ -45,7 +45,7 @@ func (e *Evaluator) savingShards() (concern.Concern, bool) {
 			if report.StallReason != ReasonShardSaving {
 				continue
 			}
-			t, _ := e.View.Table(row.Table)
+			t, _ := e.View.ShardOf(row.ID)
 			saving.add(t, row, e.before(time.Duration(report.StateAgeMS)*time.Millisecond))
 			if saving.row.ID == row.ID {
 				detail = fmt.Sprintf("shard %s is on worker %s: %s", t.Name, w.Name, fsm.DisplayText(report.StallDetail))

@@ -118,7 +118,7 @@ type Evaluator struct {
 	Input
 
 	meta     fsm.Meta
-	group    fsm.Changefeed
+	group    fsm.Group
 	crashes  *crashpolicy.Assessment
 	workers  []*worker
 	workerOf map[fsm.Incarnation]*worker
@@ -129,7 +129,7 @@ type Evaluator struct {
 }
 
 // New reads the group's workers.
-func New(in Input, group fsm.Changefeed) *Evaluator {
+func New(in Input, group fsm.Group) *Evaluator {
 	e := &Evaluator{Input: in, meta: in.View.Meta(), group: group, workerOf: map[fsm.Incarnation]*worker{}}
 	e.WallMS = cmp.Or(e.WallMS, e.View.WallMS(e.meta.TimeMS, int64(e.meta.TimeMS)))
 	if e.Recorded == nil {

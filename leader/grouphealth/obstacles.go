@@ -63,7 +63,7 @@ func (e *Evaluator) blockedBarriers(c *census) (concern.Concern, bool) {
 	if usesBarriers := e.group.Chain.TS > 0 || e.group.HasAction; !usesBarriers || c.working == 0 {
 		return concern.Concern{}, false
 	}
-	v := e.View.RequestObstacle(&e.group)
+	v := e.View.RequestObstacle(&e.group.Changefeed)
 	if v.OK() && c.obstructing.count > 0 && e.meta.Level >= fsm.Level9 {
 		v.Reason, v.Facts.Table = fsm.ShardFailing, c.obstructing.table.Name
 	}

@@ -22,7 +22,7 @@ func (e *Evaluator) waitingResize() (concern.Concern, bool) {
 			"To give up, resize the group to its earlier count.",
 	}
 	for shard, row := range e.View.Shards(e.group.ID) {
-		if e.group.KeysOf(&shard).Count == r.Count {
+		if e.group.KeysOf(&shard.Table).Count == r.Count {
 			continue
 		}
 		if _, pinned := e.View.Pin(row.ID); pinned {
@@ -37,7 +37,7 @@ func (e *Evaluator) waitingResize() (concern.Concern, bool) {
 		if !e.Working(row) || row.Failures > 1 {
 			f.Shard, f.Cause = shard.Name, "Shard "+shard.Name+" does not work reliably, and only working shards are split or merged."
 			f.NextStep = "Fix that shard, or pause the group and repeat the resize."
-			if earlier := shard.Descent.Predecessors.Of(e.group.KeysOf(&shard)); len(earlier) > 0 {
+			if earlier := shard.Descent.Predecessors.Of(e.group.KeysOf(&shard.Table)); len(earlier) > 0 {
 				f.NextStep += fmt.Sprintf(" A resize back to %d shards also replaces it.", earlier[0].Count)
 			}
 			f.Command = "weir group explain " + fsm.GroupArguments(e.group.Name, shard.Name)

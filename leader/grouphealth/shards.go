@@ -64,13 +64,13 @@ func (c *census) isMost(t *tally) bool { return t.count > max(c.shards/2, 1) }
 // tally counts the shards with one problem, and keeps the one that has had it longest.
 type tally struct {
 	count   int
-	table   fsm.Table
+	table   fsm.Shard
 	row     fsm.Dispatcher
 	sinceMS int64
 	strikes int // see addByCrashes
 }
 
-func (t *tally) add(table fsm.Table, row fsm.Dispatcher, sinceMS int64) {
+func (t *tally) add(table fsm.Shard, row fsm.Dispatcher, sinceMS int64) {
 	if t.count == 0 || sinceMS < t.sinceMS {
 		t.table, t.row, t.sinceMS = table, row, sinceMS
 	}
@@ -79,7 +79,7 @@ func (t *tally) add(table fsm.Table, row fsm.Dispatcher, sinceMS int64) {
 
 // addByCrashes keeps the shard that was lost with the most workers instead. Unrelated crashes can isolate a healthy shard beside the one
 // that kills its workers, and a finding names only one.
-func (t *tally) addByCrashes(table fsm.Table, row fsm.Dispatcher, strikes int, sinceMS int64) {
+func (t *tally) addByCrashes(table fsm.Shard, row fsm.Dispatcher, strikes int, sinceMS int64) {
 	before := *t
 	t.add(table, row, sinceMS)
 	switch {
@@ -167,7 +167,7 @@ func (e *Evaluator) count() (c census) {
 	return c
 }
 
-func (e *Evaluator) countObstacle(c *census, t fsm.Table, row fsm.Dispatcher, working bool) {
+func (e *Evaluator) countObstacle(c *census, t fsm.Shard, row fsm.Dispatcher, working bool) {
 	if t.IsParked() {
 		c.anyParked.add(t, row, e.wall(row.PhaseMS))
 	} else if !working && e.obstructsBarriers(row) {
@@ -182,7 +182,7 @@ func (c *census) addAwaited(row fsm.Dispatcher) {
 	}
 }
 
-func (e *Evaluator) countStrikes(c *census, t fsm.Table, row fsm.Dispatcher, crashes *crashpolicy.Shard) {
+func (e *Evaluator) countStrikes(c *census, t fsm.Shard, row fsm.Dispatcher, crashes *crashpolicy.Shard) {
 	switch {
 	case crashes.Strikes < crashpolicy.Repeated:
 	case t.IsParked():
@@ -204,7 +204,7 @@ func (e *Evaluator) isStruck(crashes crashpolicy.Shard) bool {
 }
 
 // countRestarted notes the recent errors of a shard that runs, or is about to.
-func (e *Evaluator) countRestarted(c *census, t fsm.Table, row fsm.Dispatcher, report *session.Progress) {
+func (e *Evaluator) countRestarted(c *census, t fsm.Shard, row fsm.Dispatcher, report *session.Progress) {
 	switch {
 	case row.Phase == fsm.Stopping:
 	case row.Failures > 1 && isFailing(e.View, row), e.mayStillBeStuck(row, report):
@@ -236,7 +236,7 @@ func (e *Evaluator) mayFailAgain(row fsm.Dispatcher) bool {
 }
 
 // countIdle finds out why a shard that should work does not.
-func (e *Evaluator) countIdle(c *census, t fsm.Table, row fsm.Dispatcher, full bool) {
+func (e *Evaluator) countIdle(c *census, t fsm.Shard, row fsm.Dispatcher, full bool) {
 	progress := e.reportOf(row)
 	switch w := e.workerOf[row.Incarnation]; {
 	case w != nil && w.Silent:
@@ -342,7 +342,7 @@ func (e *Evaluator) joinsRunningShards(row fsm.Dispatcher) bool {
 
 // isHeldBack reports whether the scheduler may be delaying a new shard, for the watermark or for a barrier.
 func (e *Evaluator) isHeldBack(row fsm.Dispatcher) bool {
-	if e.View.IsNewcomer(&e.group, row) && e.usesWatermark() {
+	if e.View.IsNewcomer(&e.group.Changefeed, row) && e.usesWatermark() {
 		return true
 	}
 	b, isOpen := e.View.OpenGroupBarrier(e.group.ID)
@@ -354,7 +354,7 @@ func (e *Evaluator) usesWatermark() bool {
 }
 
 // Obstacle returns what matters more than a shard's last error: that it is isolated, or that its worker is silent.
-func (e *Evaluator) Obstacle(t fsm.Table, row fsm.Dispatcher) (reason, detail string, found bool) {
+func (e *Evaluator) Obstacle(t fsm.Shard, row fsm.Dispatcher) (reason, detail string, found bool) {
 	switch heard := e.heard(row.Incarnation); {
 	case t.IsParked(), e.awaited(row.Incarnation):
 		return "", "", false
@@ -368,14 +368,14 @@ func (e *Evaluator) Obstacle(t fsm.Table, row fsm.Dispatcher) (reason, detail st
 }
 
 // Failure returns the error that has parked a shard, or the last one of a shard that is failing. It returns "" for any other shard.
-func Failure(view *fsm.View, t fsm.Table, row fsm.Dispatcher) (reason, detail string) {
+func Failure(view *fsm.View, t fsm.Shard, row fsm.Dispatcher) (reason, detail string) {
 	if !t.IsParked() && !isFailing(view, row) {
 		return "", ""
 	}
 	return lastFailure(view, t, row)
 }
 
-func lastFailure(view *fsm.View, t fsm.Table, row fsm.Dispatcher) (reason, detail string) {
+func lastFailure(view *fsm.View, t fsm.Shard, row fsm.Dispatcher) (reason, detail string) {
 	if t.IsParked() {
 		return t.Parked.Reason, t.Parked.Detail
 	}

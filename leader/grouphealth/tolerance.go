@@ -36,12 +36,12 @@ func newerTrouble(a, b Trouble) int {
 }
 
 // addTroubled adds a shard to the tally of one of its own problems. A shard with two problems counts once, with the first.
-func (c *census) addTroubled(to *tally, reason string, t fsm.Table, row fsm.Dispatcher, sinceMS int64) {
+func (c *census) addTroubled(to *tally, reason string, t fsm.Shard, row fsm.Dispatcher, sinceMS int64) {
 	to.add(t, row, sinceMS)
 	c.noteTrouble(reason, t, row, sinceMS)
 }
 
-func (c *census) noteTrouble(reason string, t fsm.Table, row fsm.Dispatcher, sinceMS int64) {
+func (c *census) noteTrouble(reason string, t fsm.Shard, row fsm.Dispatcher, sinceMS int64) {
 	if c.lastTroubled == row.ID {
 		return
 	}
@@ -51,7 +51,7 @@ func (c *census) noteTrouble(reason string, t fsm.Table, row fsm.Dispatcher, sin
 }
 
 // addFailing is addTroubled for a run of failures.
-func (e *Evaluator) addFailing(c *census, to *tally, reason string, t fsm.Table, row fsm.Dispatcher) {
+func (e *Evaluator) addFailing(c *census, to *tally, reason string, t fsm.Shard, row fsm.Dispatcher) {
 	records, sinceMS := failures(e.View, row), e.wall(row.FailedMS)
 	if len(records) > 0 {
 		sinceMS = e.wall(records[0].EndedMS)

@@ -30,7 +30,7 @@ type Lag struct {
 const firstLagMS = 15_000
 
 // noteLag keeps the highest lags. That of a silent worker is left out, because it has stopped growing while the real one has not.
-func (e *Evaluator) noteLag(c *census, t fsm.Table, row fsm.Dispatcher, p *session.Progress) {
+func (e *Evaluator) noteLag(c *census, t fsm.Shard, row fsm.Dispatcher, p *session.Progress) {
 	if w := e.workerOf[row.Incarnation]; p.HasShardLag && w.heard() {
 		c.lags = keepFirst(c.lags, Lag{Shard: t.Name, LagMS: p.ShardLagMS, LimitMS: w.Watchers.LagLimitMS}, higherLag)
 		return
@@ -49,7 +49,7 @@ func (e *Evaluator) noteLag(c *census, t fsm.Table, row fsm.Dispatcher, p *sessi
 
 // lagBeforeMove returns the lag that an earlier owner has last measured, if the shard has only moved since, and was not stalled. Like any
 // result, that stays in force for a while, so that a move of a shard that keeps up does not make its group unknown.
-func (e *Evaluator) lagBeforeMove(t fsm.Table, row fsm.Dispatcher) (lag Lag, carried bool) {
+func (e *Evaluator) lagBeforeMove(t fsm.Shard, row fsm.Dispatcher) (lag Lag, carried bool) {
 	if e.LastProgress == nil || !e.measuresLags {
 		return Lag{}, false
 	}

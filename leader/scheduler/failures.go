@@ -45,13 +45,10 @@ type Suspect struct {
 // SuspectsOf returns the nodes that the scheduler avoids for one group, or for any changefeed if the id is zero. They are sorted by node
 // and changefeed.
 func SuspectsOf(view *fsm.View, id fsm.ChangefeedID) []Suspect {
-	group, _ := view.ChangefeedByID(id)
-	if !group.IsGroup() {
-		group = fsm.Changefeed{}
-	}
+	group, _ := view.GroupByID(id)
 	return slices.DeleteFunc(slices.SortedFunc(maps.Values(readPast(view, &group).suspects), compareSuspects), func(s Suspect) bool {
-		feed, _ := view.ChangefeedByID(s.Changefeed)
-		return s.Changefeed != id && (id != 0 || feed.IsGroup())
+		_, ofGroup := view.GroupByID(s.Changefeed)
+		return s.Changefeed != id && (id != 0 || ofGroup)
 	})
 }
 
@@ -128,7 +125,7 @@ func excuseIfFailingElsewhere(runs []*run) {
 }
 
 // findSuspects takes attributed runs, and the group as in readPast.
-func (h *past) findSuspects(view *fsm.View, group *fsm.Changefeed, runs []run) {
+func (h *past) findSuspects(view *fsm.View, group *fsm.Group, runs []run) {
 	if group.IsGroup() {
 		newPeerComparison(view, group, runs).findSuspects(h)
 		return

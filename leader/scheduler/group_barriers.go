@@ -97,7 +97,7 @@ func (p *planner) idleWorkerWithAction(b *fsm.Barrier) (best *member) {
 // awaitsWatermark reports whether a new named shard waits for the next advance of the watermark; see fsm/watermark.go. The group's
 // oldest newcomer decides for all, so that they are placed together.
 func (p *planner) awaitsWatermark(row fsm.Dispatcher) bool {
-	if !p.in.View.IsNewcomer(&p.group, row) {
+	if !p.in.View.IsNewcomer(&p.group.Changefeed, row) {
 		return false
 	}
 	if p.holdsNewcomers == nil {
@@ -116,7 +116,7 @@ func (p *planner) isWaveUnderWay() bool {
 		return false
 	}
 	for row := range p.in.View.AbsentDispatchers(p.group.ID) {
-		if p.in.View.IsNewcomer(&p.group, row) && !p.parked(row) {
+		if p.in.View.IsNewcomer(&p.group.Changefeed, row) && !p.parked(row) {
 			placedAt, changedMS := p.placementBefore(row.ID)
 			return placedAt > p.group.WatermarkAt && p.nowMS-min(changedMS, row.PhaseMS) < watermarkWaitMS
 		}

@@ -25,7 +25,7 @@ type past struct {
 }
 
 // readPast reads the history of one group. The zero group selects the history of everything else.
-func readPast(view *fsm.View, group *fsm.Changefeed) *past {
+func readPast(view *fsm.View, group *fsm.Group) *past {
 	h := &past{
 		suspects: make(map[suspicion]Suspect), interruptedMS: make(map[fsm.NodeName]uint64), failedAt: make(map[fsm.NodeName]uint64),
 		shutdowns: make(shutdowns),

@@ -18,7 +18,7 @@ const (
 // peerComparison holds a group's recent runs, by worker.
 type peerComparison struct {
 	view  *fsm.View
-	group *fsm.Changefeed
+	group *fsm.Group
 	nowMS uint64
 	// live has the live workers by name, and own their runs. left has the runs of all other workers, by host.
 	live []fsm.Node
@@ -26,7 +26,7 @@ type peerComparison struct {
 	left map[string][]*run
 }
 
-func newPeerComparison(view *fsm.View, group *fsm.Changefeed, runs []run) *peerComparison {
+func newPeerComparison(view *fsm.View, group *fsm.Group, runs []run) *peerComparison {
 	c := &peerComparison{
 		view: view, group: group, nowMS: view.Meta().TimeMS,
 		own: make(map[fsm.NodeName][]*run), left: make(map[string][]*run),

@@ -135,7 +135,7 @@ func (r *round) planner(f *fleet) *planner {
 // work yields the fleet's changefeeds, oldest first, or its group.
 func (p *planner) work() iter.Seq[fsm.Changefeed] {
 	if p.isGroup() {
-		return slices.Values([]fsm.Changefeed{p.group})
+		return slices.Values([]fsm.Changefeed{p.group.Changefeed})
 	}
 	return p.in.View.Changefeeds()
 }

@@ -29,7 +29,7 @@ func (p *planner) resize() {
 	case r.Auto != fsm.AutoResize{} && p.in.ShardAverages != nil && p.nowMS >= p.from.ResizeAtMS && !p.paused:
 		p.next.ResizeAtMS = p.nowMS + autoResizeEveryMS
 		for shard, row := range p.in.View.Shards(p.group.ID) {
-			if !p.resizeByLoad(p.group.KeysOf(&shard), row) {
+			if !p.resizeByLoad(p.group.KeysOf(&shard.Table), row) {
 				return
 			}
 		}
@@ -42,7 +42,7 @@ func (p *planner) paceSuccessors(count uint32) {
 	starting := 0
 	for shard, row := range p.in.View.Shards(p.group.ID) {
 		isStarting := !row.HasRun && row.Failures == 0 && p.nowMS-row.PhaseMS < firstStartMS
-		if isStarting && p.group.KeysOf(&shard).Count == count {
+		if isStarting && p.group.KeysOf(&shard.Table).Count == count {
 			starting++
 			p.ops.countArrival(row.Incarnation)
 		}
@@ -53,7 +53,7 @@ func (p *planner) paceSuccessors(count uint32) {
 // resizeSteps returns the steps that the group's resize still needs.
 func (p *planner) resizeSteps() []fsm.ResizeStep {
 	if p.steps == nil {
-		p.steps = p.in.View.ResizeSteps(&p.group, p.group.Resizing.Count)
+		p.steps = p.in.View.ResizeSteps(&p.group.Changefeed, p.group.Resizing.Count)
 	}
 	return p.steps
 }
@@ -75,7 +75,7 @@ func (p *planner) resizeByLoad(keys fsm.ShardKeys, row fsm.Dispatcher) bool {
 	}
 	shard, sibling, exists := p.in.View.Shard(p.group, other.Name())
 	more, known := p.in.ShardAverages.Rate(sibling)
-	if !exists || p.group.KeysOf(&shard) != other || !known || rate+more > uint64(auto.MergeRate) || p.pinned(sibling) || p.inLongWrite(sibling) {
+	if !exists || p.group.KeysOf(&shard.Table) != other || !known || rate+more > uint64(auto.MergeRate) || p.pinned(sibling) || p.inLongWrite(sibling) {
 		return true
 	}
 	return p.reshard(fsm.ResizeStep{Sources: []fsm.Dispatcher{row, sibling}, Children: 1}, keys.Count/2,

@@ -12,7 +12,7 @@ import (
 
 // fleet is the workers of one group, or all nodes that run changefeeds.
 type fleet struct {
-	group    fsm.Changefeed // zero for the nodes that run changefeeds
+	group    fsm.Group // zero for the nodes that run changefeeds
 	nodes    []*node        // possible destinations, sorted by name
 	draining []*node
 	ops      operatorStats
@@ -140,7 +140,7 @@ func (r *round) pastOf(f *fleet) *past {
 		return readPast(r.in.View, &f.group)
 	}
 	if r.sharedPast == nil {
-		r.sharedPast = readPast(r.in.View, &fsm.Changefeed{})
+		r.sharedPast = readPast(r.in.View, &fsm.Group{})
 	}
 	return r.sharedPast
 }

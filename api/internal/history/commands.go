@@ -231,7 +231,8 @@ func (e appliedEvent) describePin(view *fsm.View) {
 	if e.pin == nil {
 		return
 	}
-	e.Group, e.Table, _ = view.ShardOf(e.pin.Dispatcher)
+	shard, _ := view.ShardOf(e.pin.Dispatcher)
+	e.Group, e.Table = shard.Group, shard.Name
 	predicate := " was unpinned"
 	if e.pin.Node != "" {
 		predicate = " was pinned to " + e.pin.Node.Describe()

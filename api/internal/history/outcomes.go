@@ -245,7 +245,7 @@ func schemaChanges(view *fsm.View, times entryTimes) (events []routedEvent) {
 // groupBarriers leaves out the interval's checkpoints, which are routine.
 func groupBarriers(view *fsm.View, times entryTimes) (events []routedEvent) {
 	for group := range view.Groups() {
-		for b := range view.GroupBarriers(&group) {
+		for b := range view.GroupBarriers(&group.Changefeed) {
 			unixMS, ok := times.of(b.EndedAt)
 			if !ok && b.Status == fsm.BarrierEnded {
 				break

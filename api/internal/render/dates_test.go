@@ -17,7 +17,7 @@ type datedGroup struct {
 	t      *testing.T
 	term   uint64
 	wallMS int64
-	group  fsm.Changefeed
+	group  fsm.Group
 	worker fsm.Node
 }
 

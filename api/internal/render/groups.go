@@ -57,13 +57,13 @@ func countOf(view *fsm.View, shard *fsm.Table) uint32 {
 }
 
 // Shard renders a shard without its load.
-func Shard(view *fsm.View, t fsm.Table, d fsm.Dispatcher) *weirv1.Shard {
+func Shard(view *fsm.View, t fsm.Shard, d fsm.Dispatcher) *weirv1.Shard {
 	node, _ := view.NodeOf(d.Incarnation)
 	reason, detail := grouphealth.Failure(view, t, d)
 	pinned, _ := view.Pin(d.ID)
 	shard := &weirv1.Shard{
 		Name: t.Name, Dispatcher: uint64(d.ID), Phase: weirv1.Phase(d.Phase), Node: string(node.Name), Token: uint64(d.Epoch),
-		Failures: d.Failures, Parked: t.IsParked(), PinnedNode: string(pinned), Count: countOf(view, &t),
+		Failures: d.Failures, Parked: t.IsParked(), PinnedNode: string(pinned), Count: countOf(view, &t.Table),
 		Predecessors: string(t.Descent.Predecessors), Cursors: string(t.Cursors), ParkedAt: t.Parked.At,
 	}
 	SetProblem(shard, reason, detail)
@@ -77,8 +77,8 @@ func SetProblem(shard *weirv1.Shard, reason, detail string) {
 }
 
 // Owner renders the route to a shard. A worker that is starting or stopping the shard would reject a request, so it is not named.
-func Owner(view *fsm.View, t fsm.Table, d fsm.Dispatcher) *weirv1.Owner {
-	out := &weirv1.Owner{Shard: t.Name, Dispatcher: uint64(d.ID), Count: countOf(view, &t)}
+func Owner(view *fsm.View, t fsm.Shard, d fsm.Dispatcher) *weirv1.Owner {
+	out := &weirv1.Owner{Shard: t.Name, Dispatcher: uint64(d.ID), Count: countOf(view, &t.Table)}
 	if d.Phase == fsm.Running {
 		node, _ := view.NodeOf(d.Incarnation)
 		out.Node, out.Address, out.Token = string(node.Name), node.Address, uint64(d.Epoch)

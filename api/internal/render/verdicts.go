@@ -87,8 +87,8 @@ func VerdictFacts(v fsm.Verdict) map[string]string {
 // AddViewFacts adds the facts that a verdict does not hold itself.
 func AddViewFacts(facts map[string]string, view *fsm.View, v *fsm.Verdict) {
 	addWinnerFacts(facts, view, v)
-	if group, shard, ok := view.ShardOf(v.Facts.Dispatcher); ok {
-		facts[outcome.FactGroup], facts[outcome.FactShard] = group, shard
+	if shard, ok := view.ShardOf(v.Facts.Dispatcher); ok {
+		facts[outcome.FactGroup], facts[outcome.FactShard] = shard.Group, shard.Name
 	} else if _, isGroup := view.Group(v.Facts.Changefeed); isGroup || v.Reason == fsm.UnknownGroup {
 		PutText(facts, outcome.FactGroup, v.Facts.Changefeed)
 		PutText(facts, outcome.FactShard, v.Facts.Table)

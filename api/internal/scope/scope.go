@@ -47,8 +47,8 @@ func (s Scope) HasDispatcher(view *fsm.View, id fsm.DispatcherID) bool {
 	if !s.limited {
 		return true
 	}
-	group, _, _ := view.ShardOf(id)
-	return s.Has(group)
+	shard, _ := view.ShardOf(id)
+	return s.Has(shard.Group)
 }
 
 // HasOperator reports whether a running or finished operator is in scope.

@@ -68,7 +68,7 @@ func (e *Engine) viewInContact() (*fsm.View, error) {
 // ownerWatcher sends one client the updates of one group.
 type ownerWatcher struct {
 	engine    *Engine
-	group     fsm.Changefeed
+	group     fsm.Group
 	resizable bool
 	send      func(*weirv1.WatchOwnersResponse) error
 	turn      func() (done func(), err error)
@@ -187,14 +187,14 @@ func (w *ownerWatcher) ownerIn(view *fsm.View, shard string) *weirv1.Owner {
 	return nil
 }
 
-func (w *ownerWatcher) routeOf(view *fsm.View, t fsm.Table, d fsm.Dispatcher) *weirv1.Owner {
+func (w *ownerWatcher) routeOf(view *fsm.View, t fsm.Shard, d fsm.Dispatcher) *weirv1.Owner {
 	owner := render.Owner(view, t, d)
 	owner.Vacancy = render.Vacancy(view, func() *crashpolicy.Assessment {
 		if w.assessments[view] == nil {
 			w.assessments[view] = crashpolicy.Assess(view, &w.group)
 		}
 		return w.assessments[view]
-	}, t, d)
+	}, t.Table, d)
 	return owner
 }
 
@@ -214,7 +214,7 @@ func (w *ownerWatcher) touched(diff fsm.Diff) (names []string) {
 	}
 	if before, _ := diff.Before.Group(w.group.Name); before.Status != w.group.Status {
 		for t := range diff.After.Shards(w.group.ID) {
-			add(t)
+			add(t.Table)
 		}
 	}
 	return names

@@ -29,11 +29,12 @@ func (c catalog) TableOf(_ context.Context, dispatcher uint64) (string, *weirv1.
 	if !ok {
 		return "", nil, apierror.UnknownDispatcher(c.view, dispatcher)
 	}
+	if shard, isShard := c.view.ShardOf(row.ID); isShard {
+		facts := fsm.Facts{Dispatcher: row.ID, Changefeed: shard.Group, Table: shard.Name}
+		return "", nil, apierror.RejectedAt(fsm.ShardDispatcher, facts, c.view.Meta().Index)
+	}
 	t, _ := c.view.Table(row.Table)
 	feed, _ := c.view.ChangefeedByID(t.Changefeed)
-	if feed.IsGroup() {
-		return "", nil, apierror.RejectedAt(fsm.ShardDispatcher, fsm.Facts{Dispatcher: row.ID, Changefeed: feed.Name, Table: t.Name}, c.view.Meta().Index)
-	}
 	return feed.Name, &weirv1.TableRef{Schema: t.Schema, Name: t.Name}, nil
 }
 

@@ -17,7 +17,7 @@ type Assessment struct {
 }
 
 // Assess reads the group's losses. Its cost depends only on those, and not on the size of the group.
-func Assess(view *fsm.View, group *fsm.Changefeed) *Assessment {
+func Assess(view *fsm.View, group *fsm.Group) *Assessment {
 	a := &Assessment{view: view}
 	losses := readLosses(view, group.ID)
 	if len(losses) == 0 {
