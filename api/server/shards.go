@@ -82,7 +82,7 @@ func selectShards(view *fsm.View, group fsm.Group, name string, after fsm.TableI
 				continue
 			}
 			for d := range view.DispatchersOfTable(t.ID) {
-				if !yield(t, d) {
+				if !yield(fsm.Shard{Table: t, Group: group.Name}, d) {
 					return
 				}
 			}

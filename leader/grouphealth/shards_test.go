@@ -12,10 +12,10 @@ import (
 
 func TestTheIsolatedShardWithTheMostCrashesIsNamed(t *testing.T) {
 	healthy := func(isolated *tally) {
-		isolated.addByCrashes(fsm.Table{Name: "healthy"}, fsm.Dispatcher{ID: 1}, 5, 80_000)
+		isolated.addByCrashes(fsm.Shard{Name: "healthy"}, fsm.Dispatcher{ID: 1}, 5, 80_000)
 	}
 	poison := func(isolated *tally) {
-		isolated.addByCrashes(fsm.Table{Name: "poison"}, fsm.Dispatcher{ID: 2}, 9, 108_000)
+		isolated.addByCrashes(fsm.Shard{Name: "poison"}, fsm.Dispatcher{ID: 2}, 9, 108_000)
 	}
 	for _, order := range [][]func(*tally){{healthy, poison}, {poison, healthy}} {
 		var isolated tally
