@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync/atomic"
 
@@ -108,6 +109,8 @@ func weirBatches(ctx context.Context, b *bench) error {
 	})
 }
 
+var errRejected = errors.New("an operator was rejected")
+
 func (w *weirCluster) admitMany(ctx context.Context, client int, operators []*weirv1.OperatorSpec) error {
 	r, err := weirv1.NewOperatorsClient(w.conn(client)).AdmitMany(ctx, &weirv1.AdmitManyRequest{Header: w.header(), Operators: operators})
 	if err != nil {
@@ -116,7 +119,7 @@ func (w *weirCluster) admitMany(ctx context.Context, client int, operators []*we
 	w.learn(r.GetHeader())
 	for _, v := range r.GetVerdicts() {
 		if v.GetRefusal() != nil {
-			return fmt.Errorf("an operator was rejected: %s", v.GetRefusal().GetMessage())
+			return fmt.Errorf("%w: %s", errRejected, v.GetRefusal().GetMessage())
 		}
 	}
 	return nil

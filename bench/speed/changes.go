@@ -36,10 +36,7 @@ type changingGroup struct {
 
 // weirChanges times the everyday changes of a small group and of a large one, as their handlers see them.
 func weirChanges(ctx context.Context, b *bench) error {
-	return b.withWeir(ctx, nil, func(w *weirCluster) error {
-		if err := w.createNamedGroup(ctx, "ready"); err != nil {
-			return err
-		}
+	return b.withGroup(ctx, "ready", func(w *weirCluster) error {
 		ctx, cancel := context.WithCancel(ctx)
 		var groups []*changingGroup
 		for _, count := range []int{120, 3_000} {

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"os/exec"
 	"testing"
@@ -38,7 +37,7 @@ func BenchmarkConsole(b *testing.B) {
 		if err := w.addChangefeed(ctx, "large", dispatchers, false); err != nil {
 			return err
 		}
-		if err := retry(ctx, "place the dispatchers", func(context.Context) error { return allRunning(nodes, dispatchers) }); err != nil {
+		if err := awaitPlaced(ctx, nodes, dispatchers); err != nil {
 			return err
 		}
 		follower := (w.leader + 1) % servers
@@ -49,15 +48,4 @@ func BenchmarkConsole(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-}
-
-func allRunning(nodes []*node, want int) error {
-	have := 0
-	for _, n := range nodes {
-		have += n.running()
-	}
-	if have < want {
-		return fmt.Errorf("%d of %d are running", have, want)
-	}
-	return nil
 }

@@ -104,10 +104,7 @@ func (p *workerProcesses) failover(ctx context.Context, workers int) (time.Durat
 }
 
 func weirExit(ctx context.Context, b *bench) error {
-	return b.withWeir(ctx, nil, func(w *weirCluster) error {
-		if err := w.createNamedGroup(ctx, "ready"); err != nil {
-			return err
-		}
+	return b.withGroup(ctx, "ready", func(w *weirCluster) error {
 		for i, spec := range []results.Spec{exitWithRestart, exitBesideWorker} {
 			p := &workerProcesses{group: fmt.Sprint("g", i), servers: w.addresses, writing: make(chan *exec.Cmd, 2)}
 			took, err := p.failover(ctx, i+1)

@@ -18,10 +18,7 @@ const (
 var shortFailover = cost("failover with a 500 ms lease, against etcd's shortest", "s", 0.5)
 
 func weirFailover(ctx context.Context, b *bench) error {
-	return b.withWeir(ctx, nil, func(w *weirCluster) error {
-		if err := w.createNamedGroup(ctx, "ready"); err != nil {
-			return err
-		}
+	return b.withGroup(ctx, "ready", func(w *weirCluster) error {
 		return w.measureFailover(ctx, shortFailover, w.shardWorker(failoverShards, shortLease))
 	})
 }

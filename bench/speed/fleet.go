@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"runtime/debug"
 	"slices"
 	"strconv"
@@ -37,10 +36,7 @@ type fleet struct {
 
 // withFleet ends the workers after use. It kills the servers first, which spares everyone thousands of goodbyes.
 func (b *bench) withFleet(ctx context.Context, use func(context.Context, *fleet) error) error {
-	return b.withWeir(ctx, nil, func(w *weirCluster) error {
-		if err := w.createNamedGroup(ctx, "ready"); err != nil {
-			return err
-		}
+	return b.withGroup(ctx, "ready", func(w *weirCluster) error {
 		f := &fleet{weirCluster: w, store: tokenStore{tokens: map[[2]string]uint64{}}}
 		ctx, cancel := context.WithCancel(ctx)
 		defer f.running.Wait()
@@ -219,8 +215,7 @@ func (c *cluster) recordFleetCPU(comparisons ...streaming) {
 // shards have a lease again. Each worker has one handler.
 func (f *fleet) loseLeader(ctx context.Context) error {
 	before, least := f.stops.Load(), shardLease
-	_ = f.processes[f.leader].Signal(os.Kill)
-	_ = f.processes[f.leader].Wait()
+	_ = f.processes[f.leader].Kill()
 	for began := time.Now(); ; time.Sleep(200 * time.Millisecond) {
 		left := f.shortestLease()
 		least = min(least, left)

@@ -37,10 +37,7 @@ var (
 
 func weirGroupBarriers(ctx context.Context, b *bench) error {
 	for _, count := range []int{fewParties, manyParties} {
-		err := b.withWeir(ctx, nil, func(w *weirCluster) error {
-			if err := w.createNamedGroup(ctx, "ready"); err != nil {
-				return err
-			}
+		err := b.withGroup(ctx, "ready", func(w *weirCluster) error {
 			var passed atomic.Int64
 			return withShardWorkers(ctx, w.arrivingWorker(count, &passed), func(_ []*shardWorker, owners *ownerTable) error {
 				if err := awaitBalance(ctx, owners, count); err != nil {

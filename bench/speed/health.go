@@ -19,10 +19,7 @@ import (
 
 // weirStatus compares the leader's CPU time for weir status with that for ListGroups, which evaluates the group's health once.
 func weirStatus(ctx context.Context, b *bench) error {
-	return b.withWeir(ctx, nil, func(w *weirCluster) error {
-		if err := w.createNamedGroup(ctx, "bench"); err != nil {
-			return err
-		}
+	return b.withGroup(ctx, "bench", func(w *weirCluster) error {
 		if err := w.addShards(ctx, b.size); err != nil {
 			return err
 		}

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"sync/atomic"
 
@@ -59,17 +58,7 @@ func (w *weirCluster) runningDispatchers(ctx context.Context, nodes []*node, n i
 	if err := w.addChangefeed(ctx, "running", n, false); err != nil {
 		return nil, err
 	}
-	err := retry(ctx, "place the dispatchers", func(context.Context) error {
-		running := 0
-		for _, node := range nodes {
-			running += node.running()
-		}
-		if running <= n { // one more is the changefeed's trigger dispatcher
-			return fmt.Errorf("%d of %d are running", running, n+1)
-		}
-		return nil
-	})
-	if err != nil {
+	if err := awaitPlaced(ctx, nodes, n+1); err != nil { // one more is the changefeed's trigger dispatcher
 		return nil, err
 	}
 	return w.dispatchers(ctx, "running")

@@ -2,8 +2,8 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/dustin/go-humanize"
@@ -46,6 +46,16 @@ func running(nodes []*node) (sum int) {
 	return sum
 }
 
+// awaitPlaced waits until the nodes run at least n dispatchers.
+func awaitPlaced(ctx context.Context, nodes []*node, n int) error {
+	return retry(ctx, "place the dispatchers", func(context.Context) error {
+		if have := running(nodes); have < n {
+			return fmt.Errorf("%d of %d are running", have, n)
+		}
+		return nil
+	})
+}
+
 // grow adds a changefeed, so that the nodes run n dispatchers in all. The scheduler places only 5,000 dispatchers per second,
 // starting at the lowest id. To save time, grow also places them itself, starting at the highest id, until the two meet.
 func (w *weirCluster) grow(ctx context.Context, nodes []*node, n int) error {
@@ -63,21 +73,15 @@ func (w *weirCluster) grow(ctx context.Context, nodes []*node, n int) error {
 			to := nodes[placed/(batchSize/10)%len(nodes)].name
 			adds = append(adds, &weirv1.OperatorSpec{Kind: weirv1.OperatorKind_OPERATOR_KIND_ADD, Dispatcher: uint64(n - placed), To: to})
 		}
-		r, err := weirv1.NewOperatorsClient(w.conn(0)).AdmitMany(ctx, &weirv1.AdmitManyRequest{Header: w.header(), Operators: adds})
+		err := w.admitMany(ctx, 0, adds)
+		if errors.Is(err, errRejected) {
+			break // the scheduler was first
+		}
 		if err != nil {
 			return err
 		}
-		w.learn(r.GetHeader())
-		if slices.ContainsFunc(r.GetVerdicts(), func(v *weirv1.AdmitVerdict) bool { return v.GetRefusal() != nil }) {
-			break // the scheduler was first
-		}
 	}
-	err := retry(ctx, "place the dispatchers", func(context.Context) error {
-		if have := running(nodes); have < n {
-			return fmt.Errorf("%d of %d are running", have, n)
-		}
-		return nil
-	})
+	err := awaitPlaced(ctx, nodes, n)
 	time.Sleep(3 * time.Second) // for the garbage collector
 	return err
 }

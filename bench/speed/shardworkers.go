@@ -42,11 +42,18 @@ func (w *weirCluster) createNamedGroup(ctx context.Context, name string) error {
 	})
 }
 
-func weirShards(ctx context.Context, b *bench) error {
+// withGroup runs use on a new cluster that has a group without shards. Workers can then create their own groups, too.
+func (b *bench) withGroup(ctx context.Context, name string, use func(*weirCluster) error) error {
 	return b.withWeir(ctx, nil, func(w *weirCluster) error {
-		if err := w.createNamedGroup(ctx, "ready"); err != nil {
+		if err := w.createNamedGroup(ctx, name); err != nil {
 			return err
 		}
+		return use(w)
+	})
+}
+
+func weirShards(ctx context.Context, b *bench) error {
+	return b.withGroup(ctx, "ready", func(w *weirCluster) error {
 		return w.measureShards(ctx, w.shardWorker(shardCount, shardLease))
 	})
 }
@@ -54,10 +61,7 @@ func weirShards(ctx context.Context, b *bench) error {
 // weirManyShards creates named shards as fast as one client can.
 func weirManyShards(ctx context.Context, b *bench) error {
 	const total = 100_000
-	return b.withWeir(ctx, nil, func(w *weirCluster) error {
-		if err := w.createNamedGroup(ctx, "bench"); err != nil {
-			return err
-		}
+	return b.withGroup(ctx, "bench", func(w *weirCluster) error {
 		return withShardWorkers(ctx, w.shardWorker(0, shardLease), func(_ []*shardWorker, owners *ownerTable) error {
 			time.Sleep(time.Second)
 			began := time.Now()
@@ -88,7 +92,7 @@ func (w *weirCluster) addShards(ctx context.Context, total int) error {
 func weirMillionShards(ctx context.Context, b *bench) error {
 	var took []float64
 	for _, total := range []int{b.size / 10, b.size} {
-		err := b.withWeir(ctx, nil, func(w *weirCluster) error {
+		err := b.withGroup(ctx, "bench", func(w *weirCluster) error {
 			placed, err := w.placeOnLightWorkers(ctx, total)
 			took = append(took, placed.Seconds())
 			if err == nil && total == b.size {
@@ -108,9 +112,6 @@ func weirMillionShards(ctx context.Context, b *bench) error {
 func (w *weirCluster) placeOnLightWorkers(ctx context.Context, total int) (time.Duration, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	if err := w.createNamedGroup(ctx, "bench"); err != nil {
-		return 0, err
-	}
 	nodes, err := w.startNodesIn(ctx, "bench", shardWorkers, uint32(shardLease.Milliseconds()))
 	if err != nil {
 		return 0, err
@@ -156,17 +157,13 @@ func (w *weirCluster) pauseLightWorkers(ctx context.Context, nodes []*node) erro
 // awaitRunning waits for as long as the nodes' number of placements keeps changing.
 func awaitRunning(ctx context.Context, nodes []*node, want int) error {
 	for last, changed := -1, time.Now(); ctx.Err() == nil; time.Sleep(10 * time.Millisecond) {
-		running := 0
-		for _, n := range nodes {
-			running += n.running()
-		}
-		switch {
-		case running == want:
+		switch have := running(nodes); {
+		case have == want:
 			return nil
-		case running != last:
-			last, changed = running, time.Now()
+		case have != last:
+			last, changed = have, time.Now()
 		case time.Since(changed) > 3*shardLease:
-			return fmt.Errorf("%d placements are running instead of %d", running, want)
+			return fmt.Errorf("%d placements are running instead of %d", have, want)
 		}
 	}
 	return ctx.Err()

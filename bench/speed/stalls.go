@@ -39,10 +39,7 @@ func (b *bench) checkStalls(ctx context.Context, duration time.Duration) (err er
 		return fmt.Errorf("%w; -stalls needs root and mkfs.xfs", err)
 	}
 	defer func() { err = errors.Join(err, shared.Close(context.WithoutCancel(ctx))) }()
-	return b.withWeir(ctx, nil, func(w *weirCluster) error {
-		if err := w.createNamedGroup(ctx, "ready"); err != nil {
-			return err
-		}
+	return b.withGroup(ctx, "ready", func(w *weirCluster) error {
 		return withShardWorkers(ctx, w.shardWorker(failoverShards, shortLease), func(_ []*shardWorker, owners *ownerTable) error {
 			if err := owners.await(ctx, failoverShards); err != nil {
 				return err

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/internal/testing/process"
 )
 
 const (
@@ -31,7 +30,7 @@ func weirWatch(ctx context.Context, b *bench) error {
 			return err
 		}
 		follower := (w.leader + 1) % servers
-		without := corePercent(w.processes[follower], 4*time.Second)
+		without := cpuPercentsDuring(4*time.Second, w.processes[follower])[0]
 		index, err := w.measureOwnership(ctx, w.addresses[follower])
 		if err != nil {
 			return err
@@ -46,7 +45,7 @@ func weirWatch(ctx context.Context, b *bench) error {
 			notified.Go(func() { failures[i] = next() })
 		}
 		time.Sleep(2 * time.Second) // so that collecting the garbage of the lists does not count as the watchers' cost
-		with := corePercent(w.processes[follower], 10*time.Second)
+		with := cpuPercentsDuring(10*time.Second, w.processes[follower])[0]
 		w.record(cost("CPU that 1,000 idle watchers add to a server", "% of a core", 10), with-without)
 		began := time.Now()
 		if _, err := weirv1.NewNodesClient(w.conn(0)).StartDrain(ctx, &weirv1.StartDrainRequest{Header: w.header(), Name: nodes[0].name}); err != nil {
@@ -56,12 +55,6 @@ func weirWatch(ctx context.Context, b *bench) error {
 		w.record(cost("from a request to the last of 1,000 watchers", "ms", 1000), time.Since(began).Seconds()*1000)
 		return errors.Join(failures...)
 	})
-}
-
-func corePercent(p *process.Process, over time.Duration) float64 {
-	used, began := cpuTime(p), time.Now()
-	time.Sleep(over)
-	return 100 * (cpuTime(p) - used).Seconds() / time.Since(began).Seconds()
 }
 
 // measureOwnership times a list of all owners, now and at an earlier log index. It returns the log index of the first list.
