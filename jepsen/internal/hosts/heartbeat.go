@@ -1,6 +1,10 @@
 package hosts
 
-import "time"
+import (
+	"time"
+
+	"github.com/weir-project/weir/jepsen/internal/network"
+)
 
 // SendTimes records a host's send times, from which heartbeats are inferred.
 type SendTimes struct {
@@ -25,19 +29,11 @@ func (n *Net) TrackHeartbeats(host string, port uint16) {
 // LastHeartbeat estimates the time of a host's latest heartbeat as the latest packet sent one period after another. ok is false if
 // there is none.
 func (n *Net) LastHeartbeat(host string, period time.Duration) (at time.Time, ok bool) {
-	const tolerance = 4 * time.Millisecond
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	times := n.sendTimes[host]
 	if times == nil {
 		return time.Time{}, false
 	}
-	for i := len(times.sent) - 1; i > 0; i-- {
-		for j := i - 1; j >= 0; j-- {
-			if d := times.sent[i].Sub(times.sent[j]) - period; d > -tolerance && d < tolerance {
-				return times.sent[i], true
-			}
-		}
-	}
-	return time.Time{}, false
+	return network.LastPeriodic(times.sent, period)
 }

@@ -21,7 +21,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-func network(t *testing.T, names ...string) *Net {
+func startNet(t *testing.T, names ...string) *Net {
 	t.Helper()
 	testenv.Program(t, "ip")
 	if !Isolated() {
@@ -59,7 +59,7 @@ func requireBlocked(t *testing.T, n *Net, from, to string, port uint16) {
 }
 
 func TestAPartitionAffectsOneDirectionAndPort(t *testing.T) {
-	n := network(t, "a", "b", "c")
+	n := startNet(t, "a", "b", "c")
 	requireConnected(t, n, "a", "b", 0)
 
 	lift := n.Apply(Rule{From: []string{"a"}, To: []string{"b"}, Cut: true})
@@ -77,7 +77,7 @@ func TestAPartitionAffectsOneDirectionAndPort(t *testing.T) {
 }
 
 func TestSwitchDelaysDropsDuplicatesAndReorders(t *testing.T) {
-	n := network(t, "a", "b")
+	n := startNet(t, "a", "b")
 	many := func(r Rule, done func(ProbeResult) bool) ProbeResult {
 		t.Helper()
 		r.From, r.To = []string{"a"}, []string{"b"}
@@ -95,7 +95,7 @@ func TestSwitchDelaysDropsDuplicatesAndReorders(t *testing.T) {
 }
 
 func TestHeldPacketsArriveOnRelease(t *testing.T) {
-	n := network(t, "a", "b")
+	n := startNet(t, "a", "b")
 	lift := n.Apply(Rule{From: []string{"a"}, To: []string{"b"}, Hold: true})
 	result, err := n.probe("a", "b", 0, 5, func(soFar func() ProbeResult) {
 		time.Sleep(20 * time.Millisecond)
@@ -108,7 +108,7 @@ func TestHeldPacketsArriveOnRelease(t *testing.T) {
 }
 
 func TestHarnessObservesPartitionedHosts(t *testing.T) {
-	n := network(t, "a")
+	n := startNet(t, "a")
 	defer n.Apply(Rule{Cut: true})()
 	requireBlocked(t, n, Own, "a", 0)
 
@@ -128,7 +128,7 @@ func TestHarnessObservesPartitionedHosts(t *testing.T) {
 }
 
 func TestHeartbeatsAreDetected(t *testing.T) {
-	n := network(t, "agent", "server")
+	n := startNet(t, "agent", "server")
 	n.TrackHeartbeats("agent", 7302)
 	n.mu.Lock()
 	n.sendTimes["agent"].sent = []time.Time{time.UnixMilli(0), time.UnixMilli(130), time.UnixMilli(251)}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
 	"time"
 )
@@ -228,18 +229,19 @@ func (n *Network) note(agent string) {
 	n.sent[agent] = n.sent[agent][max(0, len(n.sent[agent])-remembered):]
 }
 
-// LastHeartbeat estimates the time of an agent's latest heartbeat as the latest message sent one period after another. ok is false if
-// there is none.
+// LastHeartbeat estimates the time of an agent's latest heartbeat; see [LastPeriodic].
 func (n *Network) LastHeartbeat(agent string, period time.Duration) (at time.Time, ok bool) {
-	const tolerance = 4 * time.Millisecond
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	list := n.sent[agent]
-	for i := len(list) - 1; i > 0; i-- {
-		for j := i - 1; j >= 0; j-- {
-			if d := list[i].Sub(list[j]) - period; d > -tolerance && d < tolerance {
-				return list[i], true
-			}
+	return LastPeriodic(n.sent[agent], period)
+}
+
+// LastPeriodic returns the latest of some send times that is one period after another. ok is false if there is none.
+func LastPeriodic(sent []time.Time, period time.Duration) (at time.Time, ok bool) {
+	const tolerance = 4 * time.Millisecond
+	for i, at := range slices.Backward(sent) {
+		if slices.ContainsFunc(sent[:i], func(earlier time.Time) bool { return (at.Sub(earlier) - period).Abs() < tolerance }) {
+			return at, true
 		}
 	}
 	return time.Time{}, false
