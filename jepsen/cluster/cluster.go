@@ -185,17 +185,20 @@ func (c *Cluster) setUpEnvironment() error {
 	return nil
 }
 
+// Holder returns the name of the candidate that has the other end of a local connection, or "".
+func Holder(conn net.Conn, candidates []*Process) string {
+	names, pids := map[int]string{}, []int(nil)
+	for _, p := range candidates {
+		if pid := p.PID(); pid != 0 {
+			names[pid], pids = p.Name, append(pids, pid)
+		}
+	}
+	return names[network.Holder(conn, pids)]
+}
+
 // connect starts the proxy in front of the servers.
 func (c *Cluster) connect() error {
-	c.Network = network.New(func(conn net.Conn) string {
-		names, pids := map[int]string{}, []int(nil)
-		for _, p := range c.Processes() {
-			if pid := p.PID(); pid != 0 {
-				names[pid], pids = p.Name, append(pids, pid)
-			}
-		}
-		return names[network.Holder(conn, pids)]
-	})
+	c.Network = network.New(func(conn net.Conn) string { return Holder(conn, c.Processes()) })
 	for _, a := range c.addresses {
 		if err := c.Network.Forward(a.advertised, a.grpc); err != nil {
 			return errors.Join(err, c.Network.Close())
@@ -261,10 +264,7 @@ func free(prefix string, servers int) bool {
 	for i := range servers {
 		for _, port := range []int{RaftPort, GRPCPort, frontPort, metricsPort} {
 			l, err := (&net.ListenConfig{}).Listen(context.Background(), "tcp", net.JoinHostPort(prefix+strconv.Itoa(i+1), strconv.Itoa(port)))
-			if err != nil {
-				return false
-			}
-			if err := l.Close(); err != nil {
+			if err != nil || l.Close() != nil {
 				return false
 			}
 		}

@@ -242,8 +242,7 @@ func (p *Process) Kill() (Incarnation, error) {
 		return Incarnation{}, err
 	}
 	<-gone
-	incarnations := p.Incarnations()
-	return incarnations[len(incarnations)-1], nil
+	return p.Latest(), nil
 }
 
 // Stop sends SIGTERM, then SIGKILL after the timeout. It reports whether the process exited in time.
@@ -280,15 +279,30 @@ func (p *Process) exitsAfter(s syscall.Signal, timeout time.Duration) bool {
 }
 
 // Running reports whether the process is running.
-func (p *Process) Running() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.child != nil
-}
+func (p *Process) Running() bool { return p.PID() != 0 }
 
 // Incarnations returns all incarnations so far.
 func (p *Process) Incarnations() []Incarnation {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return append([]Incarnation(nil), p.incarnations...)
+}
+
+// Latest returns the latest incarnation, or the zero value if the process has never been started.
+func (p *Process) Latest() Incarnation {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.incarnations) == 0 {
+		return Incarnation{}
+	}
+	return p.incarnations[len(p.incarnations)-1]
+}
+
+// Names returns the names of processes.
+func Names(list []*Process) []string {
+	names := make([]string, len(list))
+	for i, p := range list {
+		names[i] = p.Name
+	}
+	return names
 }

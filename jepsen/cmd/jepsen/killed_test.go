@@ -17,8 +17,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/internal/testing/process"
 	"github.com/weir-project/weir/internal/testing/testflag"
-	"github.com/weir-project/weir/jepsen/cluster"
 )
 
 // killedWithin is the longest delay before a kill. It covers the setup of a run and its first faults.
@@ -41,7 +41,7 @@ func TestAKilledHarnessLeavesNothing(t *testing.T) {
 	}
 	seed, kills := testflag.Seed(), testflag.Runs(20)
 	t.Logf("rerun: go test -tags full,nightly ./jepsen/cmd/jepsen -run %s -seed %d -runs %d", t.Name(), seed, kills)
-	binary, err := cluster.Build(t.Context(), t.TempDir())
+	binary, err := process.Build(t.Context(), t.TempDir())
 	require.NoError(t, err)
 	r := rand.New(rand.NewPCG(seed, 0))
 	for n := range kills {

@@ -104,10 +104,5 @@ func itemResponse(v *weirv1.AdmitVerdict, h *weirv1.ResponseHeader) history.Resp
 	if a := v.GetAdmission(); a != nil {
 		return okResponse(h, a)
 	}
-	response := factsResponse(v.GetRefusal().GetReason(), v.GetRefusal().GetMessage(), v.GetRefusal().GetFacts())
-	response.Server = h.GetServer()
-	if response.Outcome == 0 {
-		response.Outcome = history.Unknown
-	}
-	return response
+	return refusalResponse(v.GetRefusal().GetReason(), v.GetRefusal().GetMessage(), v.GetRefusal().GetFacts(), h.GetServer())
 }

@@ -145,7 +145,7 @@ func (c *Caller) attempt(ctx context.Context, at int, r Request, spec *history.S
 
 // hint returns the index of the server that an error names as the leader, or -1.
 func (c *Caller) hint(err error) int {
-	leader := leaderOf(err)
+	leader := errorInfo(err).GetMetadata()["leader"]
 	for i := range c.Links.Count() {
 		if leader != "" && c.Links.Server(i).ID == leader {
 			return i

@@ -78,7 +78,7 @@ func withServer(t *testing.T, service weirv1.OperatorsServer, test func(*testing
 		weirv1.RegisterOperatorsServer(server, service)
 		go func() { _ = server.Serve(listener) }()
 		defer server.Stop()
-		links, err := caller.DialFrom([]caller.Server{{ID: "s1", Address: "s1"}}, func(ctx context.Context, _, _ string) (net.Conn, error) {
+		links, err := caller.Dial([]caller.Server{{ID: "s1", Address: "s1"}}, nil, func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return listener.DialContext(ctx)
 		})
 		require.NoError(t, err)

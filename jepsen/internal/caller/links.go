@@ -25,18 +25,8 @@ type Links struct {
 	logTime atomic.Uint64
 }
 
-// Dial creates connections, which are established on first use.
-func Dial(servers []Server) (*Links, error) {
-	return DialFrom(servers, (&net.Dialer{}).DialContext)
-}
-
-// DialFrom is Dial with a custom dialer.
-func DialFrom(servers []Server, dial func(ctx context.Context, network, address string) (net.Conn, error)) (*Links, error) {
-	return DialWith(servers, nil, dial)
-}
-
-// DialWith is DialFrom with transport credentials; nil means plaintext.
-func DialWith(
+// Dial creates connections, which are established on first use. Nil credentials mean plaintext.
+func Dial(
 	servers []Server, creds credentials.TransportCredentials, dial func(ctx context.Context, network, address string) (net.Conn, error),
 ) (*Links, error) {
 	if creds == nil {

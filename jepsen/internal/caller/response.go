@@ -14,19 +14,27 @@ import (
 // domain is the ErrorInfo domain of Weir's errors.
 const domain = "weir"
 
+// errorInfo returns Weir's details of an RPC error, or nil.
+func errorInfo(err error) *errdetails.ErrorInfo {
+	for _, d := range status.Convert(err).Details() {
+		if info, ok := d.(*errdetails.ErrorInfo); ok && info.GetDomain() == domain {
+			return info
+		}
+	}
+	return nil
+}
+
 // errorResponse classifies an RPC error. Without Weir's error details the outcome is unknown.
 func errorResponse(err error, server string) history.Response {
 	st := status.Convert(err)
-	for _, d := range st.Details() {
-		if info, ok := d.(*errdetails.ErrorInfo); ok && info.GetDomain() == domain {
-			return infoResponse(info, st.Message(), server)
-		}
+	if info := errorInfo(err); info != nil {
+		return refusalResponse(info.GetReason(), st.Message(), info.GetMetadata(), server)
 	}
 	return history.Response{Outcome: history.Unknown, Reason: "BROKEN_CALL", Message: st.Code().String() + ": " + st.Message(), Server: server}
 }
 
-func infoResponse(info *errdetails.ErrorInfo, message, server string) history.Response {
-	a := factsResponse(info.GetReason(), message, info.GetMetadata())
+func refusalResponse(reason, message string, facts map[string]string, server string) history.Response {
+	a := factsResponse(reason, message, facts)
 	a.Server = server
 	if a.Outcome == 0 { // unrecognized error class
 		a.Outcome = history.Unknown
@@ -78,14 +86,7 @@ func number(facts map[string]string, name string) uint64 {
 }
 
 // logTime returns the log time in an error's metadata, or 0.
-func logTime(err error) uint64 {
-	for _, d := range status.Convert(err).Details() {
-		if info, ok := d.(*errdetails.ErrorInfo); ok && info.GetDomain() == domain {
-			return number(info.GetMetadata(), "log_time_ms")
-		}
-	}
-	return 0
-}
+func logTime(err error) uint64 { return number(errorInfo(err).GetMetadata(), "log_time_ms") }
 
 func okResponse(h *weirv1.ResponseHeader, admission *weirv1.Admission) history.Response {
 	a := history.Response{Outcome: history.OK, Index: h.GetIndex(), Server: h.GetServer(), Replayed: h.GetReplayed()}
@@ -94,14 +95,4 @@ func okResponse(h *weirv1.ResponseHeader, admission *weirv1.Admission) history.R
 		a.Operator, a.Dispatcher, a.Epoch = admission.GetOpId(), admission.GetDispatcher(), admission.GetEpoch()
 	}
 	return a
-}
-
-// leaderOf returns the leader hint in an error's metadata, or "".
-func leaderOf(err error) string {
-	for _, d := range status.Convert(err).Details() {
-		if info, ok := d.(*errdetails.ErrorInfo); ok && info.GetDomain() == domain {
-			return info.GetMetadata()["leader"]
-		}
-	}
-	return ""
 }

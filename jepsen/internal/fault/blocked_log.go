@@ -25,10 +25,7 @@ func blockedLog() *Kind {
 			if !blocked {
 				return Injection{}, errIneligible
 			}
-			return Injection{Detail: "the log output of " + p.Name + " is blocked", Mend: func(context.Context) error {
-				unblock()
-				return nil
-			}}, nil
+			return Injection{Detail: "the log output of " + p.Name + " is blocked", Mend: Infallible(unblock)}, nil
 		},
 	}
 }

@@ -98,7 +98,7 @@ func exitedDamaged(ctx context.Context, p *cluster.Process) (bool, error) {
 	if err := checkDamagedExit(p); err != nil {
 		return false, err
 	}
-	if lastStatus(p) == cluster.StatusDamaged {
+	if p.Latest().Status == cluster.StatusDamaged {
 		return true, nil
 	}
 	return false, startUnsupervised(ctx, p)
@@ -107,18 +107,12 @@ func exitedDamaged(ctx context.Context, p *cluster.Process) (bool, error) {
 // checkDamagedExit marks the exit of a damaged server as expected. It returns a violation instead if the server crashed, or if
 // it reports a diverged state: both mean that it used the damaged data without noticing.
 func checkDamagedExit(p *cluster.Process) error {
-	incarnations := p.Incarnations()
-	last := incarnations[len(incarnations)-1]
+	last := p.Latest()
 	if last.Signalled == 0 && (!cluster.FailStop(last.Status) || last.Status == cluster.StatusDiverged) {
 		return fmt.Errorf("%w: %s ended with %s instead of reporting the damage; see %s", ErrViolation, p.Name, last.Status, p.LogFile)
 	}
 	p.MarkExitExpected()
 	return nil
-}
-
-func lastStatus(p *cluster.Process) string {
-	incarnations := p.Incarnations()
-	return incarnations[len(incarnations)-1].Status
 }
 
 // flipBits damages one file below dir, and describes the damage. It flips only bytes that are not zero, because the rest is

@@ -110,6 +110,14 @@ type Injection struct {
 	Proof func(ctx context.Context) error
 }
 
+// Infallible adapts a function that cannot fail for use as [Injection.Mend].
+func Infallible(heal func()) func(context.Context) error {
+	return func(context.Context) error {
+		heal()
+		return nil
+	}
+}
+
 // Environment is the environment that faults act on.
 type Environment struct {
 	Cluster *cluster.Cluster
@@ -177,7 +185,7 @@ func none(names []string) bool { return len(names) == 1 && names[0] == "none" }
 func Choose(env *Environment, names []string) (available []*Kind, reasons []string, err error) {
 	list, err := Find(names)
 	for _, k := range list {
-		if why := k.missing(env); why != "" {
+		if why := k.Unavailable(env); why != "" {
 			reasons = append(reasons, k.Name+": "+why)
 			continue
 		}
@@ -189,7 +197,8 @@ func Choose(env *Environment, names []string) (available []*Kind, reasons []stri
 	return available, reasons, err
 }
 
-func (k *Kind) missing(env *Environment) string {
+// Unavailable returns why the kind is unavailable in env, or "".
+func (k *Kind) Unavailable(env *Environment) string {
 	switch conflict := k.Needs & env.Forbids; {
 	case conflict&ControlsServers != 0:
 		return "this workload restarts the processes itself"

@@ -96,10 +96,7 @@ func severKind() *Kind {
 			if err == nil && closed == 0 {
 				return Injection{}, errIneligible // the target has no connections: it is partitioned or has just started
 			}
-			return Injection{
-				Detail: fmt.Sprintf("%d connections of %s are reset", closed, target),
-				Mend:   func(context.Context) error { return nil },
-			}, err
+			return Injection{Detail: fmt.Sprintf("%d connections of %s are reset", closed, target), Mend: nothing}, err
 		},
 	}
 }
@@ -144,10 +141,7 @@ func delayedHeartbeats() *Kind {
 				sleep.For(ctx, env.Lease/5)
 				slow()
 				return nil
-			}, func(context.Context) error {
-				free()
-				return nil
-			})
+			}, Infallible(func() { free() }))
 			l := expectNoDelivery(target, env.servers()[0], 0)
 			in.Proof = func(context.Context) error { return l.prove(env.Net) }
 			return in, nil
@@ -164,10 +158,8 @@ func RelayPartition(ways ...network.Direction) *Kind {
 		Begin: func(_ context.Context, env *Environment, targets []*cluster.Process, r *rand.Rand) (Injection, error) {
 			target, way := targets[0].Name, ways[r.IntN(len(ways))]
 			env.Cluster.Network.Partition(target, way)
-			return Injection{Detail: fmt.Sprintf("traffic of %s is blocked %s", target, way), Mend: func(context.Context) error {
-				env.Cluster.Network.Heal(target)
-				return nil
-			}}, nil
+			heal := Infallible(func() { env.Cluster.Network.Heal(target) })
+			return Injection{Detail: fmt.Sprintf("traffic of %s is blocked %s", target, way), Mend: heal}, nil
 		},
 	}
 }
@@ -183,15 +175,10 @@ func withoutRelay(env *Environment) string {
 func LinkPartition(peer string, l *link.Link) *Kind {
 	return &Kind{
 		Name: peer + "-cut", Family: Network, Least: 500 * time.Millisecond, Most: 4500 * time.Millisecond,
-		Aim: func(_ context.Context, env *Environment, _ []*cluster.Process, _ *rand.Rand) []*cluster.Process {
-			return env.Cluster.Agents
-		},
+		Aim: AllAgents,
 		Begin: func(_ context.Context, _ *Environment, _ []*cluster.Process, r *rand.Rand) (Injection, error) {
 			l.Partition()
-			heal := func(context.Context) error {
-				l.Heal(r.IntN(2) == 0)
-				return nil
-			}
+			heal := Infallible(func() { l.Heal(r.IntN(2) == 0) })
 			return Injection{Detail: "the agents are partitioned from the " + peer, Mend: heal}, nil
 		},
 	}

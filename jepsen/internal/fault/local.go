@@ -26,6 +26,3 @@ func LocalEnvironment() *Environment {
 	}
 	return s
 }
-
-// Unavailable returns why the kind is unavailable in s, or "".
-func (k *Kind) Unavailable(env *Environment) string { return k.missing(env) }

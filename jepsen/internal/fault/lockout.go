@@ -37,10 +37,7 @@ func (l *Lockout) kind(suffix, does string, block func(*link.PerClient, string))
 		Begin: func(_ context.Context, _ *Environment, targets []*cluster.Process, _ *rand.Rand) (Injection, error) {
 			agent := targets[0].Name
 			block(l.Link, agent)
-			return Injection{Detail: agent + " cannot reach the " + l.Peer, Mend: func(context.Context) error {
-				l.Link.Heal(agent)
-				return nil
-			}}, nil
+			return Injection{Detail: agent + " cannot reach the " + l.Peer, Mend: Infallible(func() { l.Link.Heal(agent) })}, nil
 		},
 	}
 }

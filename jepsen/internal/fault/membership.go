@@ -169,8 +169,7 @@ func (env *Environment) remove(ctx context.Context, server *cluster.Process) err
 
 func awaitExit(ctx context.Context, server *cluster.Process, want string) error {
 	return eventually(ctx, server.Name+" to end with "+want, func(context.Context) error {
-		incarnations := server.Incarnations()
-		if status := incarnations[len(incarnations)-1].Status; status != want {
+		if status := server.Latest().Status; status != want {
 			return fmt.Errorf("its state is: %s", cmp.Or(status, "running"))
 		}
 		server.MarkExitExpected()

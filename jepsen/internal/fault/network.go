@@ -42,11 +42,8 @@ func switchFault(
 			lift := env.Net.Apply(p.rules...)
 			return Injection{
 				Detail: p.detail,
-				Mend: func(context.Context) error {
-					lift()
-					return nil
-				},
-				Proof: func(context.Context) error { return p.probe.prove(env.Net) },
+				Mend:   Infallible(func() { lift() }),
+				Proof:  func(context.Context) error { return p.probe.prove(env.Net) },
 			}, nil
 		},
 	}
@@ -83,6 +80,11 @@ func partition(a, b []string) []hosts.Rule {
 	return []hosts.Rule{{From: a, To: b, Cut: true}, {From: b, To: a, Cut: true}}
 }
 
+// dropPackets returns a plan that partitions two groups in one direction.
+func dropPackets(detail string, from, to []string) plan {
+	return plan{detail, []hosts.Rule{{From: from, To: to, Cut: true}}, expectNoDelivery(from[0], to[0], 0)}
+}
+
 // networkKinds returns all network faults.
 func networkKinds() []*Kind {
 	return slices.Concat(isolationKinds(), partitionKinds(), degradedLinkKinds(), []*Kind{
@@ -110,19 +112,11 @@ func isolationKinds() []*Kind {
 			}),
 		switchFault("one-way-in", "drops a server's inbound packets", ItsTargets, server,
 			func(env *Environment, target string, _ *rand.Rand) plan {
-				return plan{
-					target + " loses inbound packets",
-					[]hosts.Rule{{From: env.others(target), To: []string{target}, Cut: true}},
-					expectNoDelivery(env.others(target)[0], target, 0),
-				}
+				return dropPackets(target+" loses inbound packets", env.others(target), []string{target})
 			}),
 		switchFault("one-way-out", "drops a server's outbound packets", ItsTargets, server,
 			func(env *Environment, target string, _ *rand.Rand) plan {
-				return plan{
-					"no packets leave " + target,
-					[]hosts.Rule{{From: []string{target}, To: env.others(target), Cut: true}},
-					expectNoDelivery(target, env.others(target)[0], 0),
-				}
+				return dropPackets("no packets leave "+target, []string{target}, env.others(target))
 			}),
 		switchFault("one-way-agent", "partitions an agent from the servers in one direction", Nothing, agent, oneWay),
 	}
@@ -131,17 +125,9 @@ func isolationKinds() []*Kind {
 func oneWay(env *Environment, target string, r *rand.Rand) plan {
 	servers := env.servers()
 	if r.IntN(2) == 0 {
-		return plan{
-			target + " loses packets from servers",
-			[]hosts.Rule{{From: servers, To: []string{target}, Cut: true}},
-			expectNoDelivery(servers[0], target, 0),
-		}
+		return dropPackets(target+" loses packets from servers", servers, []string{target})
 	}
-	return plan{
-		"servers lose packets from " + target,
-		[]hosts.Rule{{From: []string{target}, To: servers, Cut: true}},
-		expectNoDelivery(target, servers[0], 0),
-	}
+	return dropPackets("servers lose packets from "+target, []string{target}, servers)
 }
 
 // partitionKinds split the cluster, or one kind of its connections.

@@ -7,7 +7,6 @@ import (
 	"math"
 	"math/rand/v2"
 	"regexp"
-	"slices"
 	"strconv"
 	"time"
 
@@ -93,7 +92,7 @@ func (env *Environment) compactWithout(ctx context.Context, down *cluster.Proces
 	if err != nil {
 		return err
 	}
-	others := slices.DeleteFunc(slices.Clone(env.Cluster.Servers), func(p *cluster.Process) bool { return p == down })
+	others := without(env.Cluster.Servers, down)
 	for ; len(others) > 0; sleep.For(ctx, time.Millisecond) {
 		if ctx.Err() != nil {
 			return fmt.Errorf("%s did not compact its log past entry %d within %v", others[0].Name, committed+margin, recoveryTimeout)

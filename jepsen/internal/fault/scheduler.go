@@ -175,7 +175,7 @@ func (s *Scheduler) awaitFewer(ctx context.Context, limit int) {
 func newFault(k *Kind, targets []*cluster.Process) *activeFault {
 	return &activeFault{
 		kind: k, targets: targets, since: time.Now(),
-		record: Record{Kind: k.Name, Family: k.Family, Targets: processNames(targets), Majority: k.Takes == Majority},
+		record: Record{Kind: k.Name, Family: k.Family, Targets: cluster.Names(targets), Majority: k.Takes == Majority},
 	}
 }
 

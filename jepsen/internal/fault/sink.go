@@ -40,9 +40,7 @@ func (s *Sink) Replaced() *Kind {
 func (s *Sink) exchangeKind(name, does, template string, least, most time.Duration) *Kind {
 	return &Kind{
 		Name: name, Family: Sinks, Does: does, Least: least, Most: most,
-		Aim: func(_ context.Context, env *Environment, _ []*cluster.Process, _ *rand.Rand) []*cluster.Process {
-			return env.Cluster.Agents
-		},
+		Aim: AllAgents,
 		Begin: func(ctx context.Context, _ *Environment, _ []*cluster.Process, _ *rand.Rand) (Injection, error) {
 			if err := s.withoutSessions(ctx, "CREATE DATABASE successor TEMPLATE "+template); err != nil {
 				return Injection{}, err

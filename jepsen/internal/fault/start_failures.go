@@ -1,6 +1,7 @@
 package fault
 
 import (
+	"cmp"
 	"context"
 	"math/rand/v2"
 	"time"
@@ -18,12 +19,7 @@ func delayedStartFailures() *Kind {
 		Does:  "makes dispatcher starts fail, and delays the agent's reports for most of a lease",
 		How:   "prlimit sets its file limit to zero; switch rules",
 		Least: 2 * time.Second, Most: 5 * time.Second,
-		Missing: func(env *Environment) string {
-			if why := withoutRoot(env); why != "" {
-				return why
-			}
-			return withoutHosts(env)
-		},
+		Missing: func(env *Environment) string { return cmp.Or(withoutRoot(env), withoutHosts(env)) },
 		Begin: func(_ context.Context, env *Environment, targets []*cluster.Process, r *rand.Rand) (Injection, error) {
 			target := targets[0].Name
 			files, err := limitFiles(targets[0], 0, target+" cannot open files, and its reports are delayed")

@@ -1,6 +1,7 @@
 package fault
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -50,6 +51,11 @@ func allServers(_ context.Context, env *Environment, free []*cluster.Process, _ 
 	return env.Cluster.Servers
 }
 
+// AllAgents selects every agent, free or not.
+func AllAgents(_ context.Context, env *Environment, _ []*cluster.Process, _ *rand.Rand) []*cluster.Process {
+	return env.Cluster.Agents
+}
+
 func one(free []*cluster.Process, r *rand.Rand, fits func(*cluster.Process) bool) []*cluster.Process {
 	list := slices.DeleteFunc(slices.Clone(free), func(p *cluster.Process) bool { return !fits(p) })
 	if len(list) == 0 {
@@ -60,10 +66,7 @@ func one(free []*cluster.Process, r *rand.Rand, fits func(*cluster.Process) bool
 
 // leader returns the leader, or the first server if no leader is known.
 func (env *Environment) leader() string {
-	if name := env.Leader(context.Background()); name != "" {
-		return name
-	}
-	return env.Cluster.Servers[0].Name
+	return cmp.Or(env.Leader(context.Background()), env.Cluster.Servers[0].Name)
 }
 
 // partitionAgent partitions an agent from the servers until heal is called.
@@ -77,30 +80,22 @@ func (env *Environment) partitionAgent(agent string) (heal func()) {
 }
 
 // servers includes the spare machines, so that a partition also holds against a server that joins.
-func (env *Environment) servers() []string { return processNames(env.Cluster.Machines()) }
-func (env *Environment) agents() []string  { return processNames(env.Cluster.Agents) }
+func (env *Environment) servers() []string { return cluster.Names(env.Cluster.Machines()) }
+func (env *Environment) agents() []string  { return cluster.Names(env.Cluster.Agents) }
 
 // others returns the names of all processes except the target.
 func (env *Environment) others(target string) []string {
-	return slices.DeleteFunc(processNames(env.Cluster.WithSpares()), func(name string) bool { return name == target })
+	return slices.DeleteFunc(cluster.Names(env.Cluster.WithSpares()), func(name string) bool { return name == target })
 }
 
 func (env *Environment) anotherServer(target string, r *rand.Rand) string {
-	list := slices.DeleteFunc(processNames(env.Cluster.Servers), func(name string) bool { return name == target })
+	list := slices.DeleteFunc(cluster.Names(env.Cluster.Servers), func(name string) bool { return name == target })
 	return list[r.IntN(len(list))]
-}
-
-func processNames(list []*cluster.Process) []string {
-	out := make([]string, len(list))
-	for i, p := range list {
-		out[i] = p.Name
-	}
-	return out
 }
 
 // names lists processes in a sentence.
 func names(targets []*cluster.Process) string {
-	list := processNames(targets)
+	list := cluster.Names(targets)
 	if len(list) < 2 {
 		return strings.Join(list, "")
 	}

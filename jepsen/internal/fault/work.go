@@ -139,17 +139,14 @@ func massMoves(_ context.Context, env *Environment, _ []*cluster.Process, r *ran
 func reshape(_ context.Context, env *Environment, _ []*cluster.Process, r *rand.Rand) (Injection, error) {
 	const many = 4
 	return repeated("dispatchers are split and merged", 50*time.Millisecond, func(ctx context.Context) {
-		tables := map[string][]*weirv1.Dispatcher{}
-		var all []*weirv1.Dispatcher
-		for _, d := range env.dispatchers(ctx) {
-			key := d.GetChangefeed() + "." + d.GetSchema() + "." + d.GetTable()
-			tables[key], all = append(tables[key], d), append(all, d)
-		}
+		all := env.dispatchers(ctx)
 		if len(all) == 0 {
 			return
 		}
 		d := all[r.IntN(len(all))]
-		pieces := tables[d.GetChangefeed()+"."+d.GetSchema()+"."+d.GetTable()]
+		pieces := slices.DeleteFunc(all, func(o *weirv1.Dispatcher) bool {
+			return o.GetChangefeed() != d.GetChangefeed() || o.GetSchema() != d.GetSchema() || o.GetTable() != d.GetTable()
+		})
 		slices.SortFunc(pieces, func(a, b *weirv1.Dispatcher) int {
 			return bytes.Compare(a.GetSpan().GetStart(), b.GetSpan().GetStart())
 		})

@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/weir-project/weir/jepsen/cluster"
+	"github.com/weir-project/weir/internal/testing/process"
 	"github.com/weir-project/weir/jepsen/internal/checker"
 	"github.com/weir-project/weir/jepsen/internal/jsonfile"
 	"github.com/weir-project/weir/jepsen/internal/program"
@@ -111,7 +111,7 @@ func (s *Search) build(ctx context.Context) (err error) {
 		return err
 	}
 	if s.template.Binary = s.Binary; s.Binary == "" {
-		if s.template.Binary, err = cluster.Build(ctx, s.Dir); err != nil {
+		if s.template.Binary, err = process.Build(ctx, s.Dir); err != nil {
 			return err
 		}
 	}

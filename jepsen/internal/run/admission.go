@@ -36,7 +36,7 @@ type contest struct {
 func admission() *Workload {
 	return &Workload{
 		Name: "admission", Does: "clients race all operator kinds on ten tables; a model replays the log and checks each response and watch stream",
-		Tune: keepLog, New: func(env *Environment) (Execution, error) { return &contest{Environment: env, rate: 900}, nil },
+		Tune: keepLog, New: func(env *Environment) Execution { return &contest{Environment: env, rate: 900} },
 		Checks: []Check{checkConvergence, checkAdmissions, checkStreamsAgainstLog}, Forbids: fault.Rewinds,
 	}
 }
@@ -44,9 +44,7 @@ func admission() *Workload {
 func reads() *Workload {
 	return &Workload{
 		Name: "reads", Does: "clients read owners and operators through every server while others change them",
-		Tune: keepLog, New: func(env *Environment) (Execution, error) {
-			return &contest{Environment: env, rate: 150, readers: 2}, nil
-		},
+		Tune: keepLog, New: func(env *Environment) Execution { return &contest{Environment: env, rate: 150, readers: 2} },
 		Checks: []Check{checkConvergence, checkAdmissions, checkReads}, Forbids: fault.Rewinds,
 	}
 }

@@ -28,8 +28,8 @@ func AdmitRace(ctx context.Context, o *Options) error { return compose(ctx, o, a
 func admitRaceWorkload() *Workload {
 	return &Workload{
 		Name: "admit-race", Does: "an Add and a Move race for a new dispatcher through two servers while the leader is killed",
-		New: func(env *Environment) (Execution, error) {
-			return &admitRace{Environment: env, rand: rand.New(rand.NewPCG(env.Seed, 0xace)), epochs: map[uint64]map[evidence.Epoch]string{}}, nil
+		New: func(env *Environment) Execution {
+			return &admitRace{Environment: env, rand: rand.New(rand.NewPCG(env.Seed, 0xace)), epochs: map[uint64]map[evidence.Epoch]string{}}
 		},
 		Checks: []Check{checkHistory, checkHashes, checkAvailability}, scripted: true,
 	}
@@ -118,7 +118,7 @@ func (r *admitRace) race(ctx context.Context, faults *fault.Scheduler, n int, lo
 	if err := r.addTable(ctx, raceFeed, table); err != nil {
 		return checker.Race{}, err
 	}
-	dispatcher, err := r.dispatcherOf(ctx, table)
+	dispatcher, err := r.dispatcherOf(ctx, raceFeed, table)
 	if err != nil {
 		return checker.Race{}, err
 	}
@@ -155,16 +155,6 @@ func (r *admitRace) race(ctx context.Context, faults *fault.Scheduler, n int, lo
 	}
 	race.Operations = ops
 	return race, r.finishRace(ctx, &race, table)
-}
-
-func (r *admitRace) dispatcherOf(ctx context.Context, table string) (uint64, error) {
-	for d, err := range r.admin.Dispatchers(ctx, &weirv1.ListDispatchersRequest{Changefeed: raceFeed, Schema: "public", Table: table}) {
-		if err != nil {
-			return 0, fmt.Errorf("find dispatcher of table %s: %w", table, err)
-		}
-		return d.GetId(), nil
-	}
-	return 0, fmt.Errorf("table %s has no dispatcher", table)
 }
 
 // finishRace waits until the dispatcher runs, records its placements, and drops the table.

@@ -107,8 +107,7 @@ func (c *composed) checkAgentExits() {
 		return
 	}
 	for _, agent := range c.cluster.Agents {
-		incarnations := agent.Incarnations()
-		if status := incarnations[len(incarnations)-1].Status; status != "exit status 0" {
+		if status := agent.Latest().Status; status != "exit status 0" {
 			c.summary.recordTimeout(fmt.Errorf("the graceful shutdown of %s ended with %s; see %s", agent.Name, status, agent.LogFile))
 		}
 	}

@@ -33,7 +33,7 @@ const (
 func badWorkerWorkload() *Workload {
 	return &Workload{
 		Name: "bad-worker", Does: "a worker floods the servers, beside a healthy group and an administrator",
-		New: func(env *Environment) (Execution, error) { return &badWorkerRun{Environment: env}, nil },
+		New: func(env *Environment) Execution { return &badWorkerRun{Environment: env} },
 		install: func(_ context.Context, _ *Options, cfg *cluster.Config) error {
 			binary, err := filepath.Abs(cfg.Binary)
 			cfg.Group = shardGroup

@@ -72,13 +72,6 @@ func (env *Environment) retryingCallers() (func() workload.Doer, error) {
 	}, nil
 }
 
-// setTimeout sets a caller's total timeout.
-func setTimeout(d workload.Doer, timeout time.Duration) {
-	if c, ok := d.(*caller.Caller); ok {
-		c.Total = timeout
-	}
-}
-
 // pair creates a caller and its twin, which sends the duplicates of some requests. Each has connections of its own.
 func (h *harness) pair(name string, pinned int, r *rand.Rand) (*caller.Caller, *caller.Caller, error) {
 	var both [2]*caller.Caller

@@ -179,8 +179,7 @@ func (c *composed) prepare(ctx context.Context) error {
 	} else {
 		c.summary.note("plaintext on loopback addresses: %s", c.deployed.plaintext)
 	}
-	err := c.chooseFaults(ctx)
-	if err != nil {
+	if err := c.chooseFaults(ctx); err != nil {
 		return err
 	}
 	c.setting = Setting{
@@ -201,10 +200,7 @@ func (c *composed) prepare(ctx context.Context) error {
 	if err := c.save(); err != nil {
 		return err
 	}
-	c.execution, err = c.workload.New(c.Environment)
-	if err != nil {
-		return fmt.Errorf("make workload %s: %w", c.workload.Name, err)
-	}
+	c.execution = c.workload.New(c.Environment)
 	if err := c.execution.Prepare(ctx); err != nil {
 		return fmt.Errorf("prepare workload %s: %w", c.workload.Name, err)
 	}

@@ -94,25 +94,24 @@ func move(ctx context.Context, f *failover, owner *cluster.Process) (int64, erro
 // Failover measures how long replication stalls after an owner failure, a move or a drain, and compares the results with the
 // protocol's bounds.
 func Failover(ctx context.Context, o *Options) (err error) {
-	b, err := newHarness(ctx, o, "failover", func(c *cluster.Config) { c.Supervise = true })
+	b, err := startHarness(ctx, o, "failover", func(c *cluster.Config) error {
+		c.Supervise = true
+		return nil
+	})
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, b.close()) }()
-	trials, many := 50, 1000
-	if o.Short {
-		trials, many = 3, 60
-	}
-	trials = cmp.Or(o.Trials, trials)
+	trials, many := cmp.Or(o.Trials, sized(o, 50, 3)), sized(o, 1000, 60)
 	f := &failover{harness: b, outages: map[string][]checker.Outage{}}
-	log, err := f.prepare(ctx)
-	if err != nil {
+	busy := &feed{name: failoverFeed, tables: changelog.SmallTables("busy", 1), rate: 100}
+	if err := f.prepare(ctx, busy); err != nil {
 		return err
 	}
 	feeding, stop := context.WithCancel(ctx)
 	defer stop()
 	fed := make(chan error, 1)
-	go func() { fed <- workload.Feed(feeding, log, 100) }()
+	go func() { fed <- busy.write(feeding) }()
 	for _, w := range failureModes() {
 		for n := range trials {
 			if err := f.try(ctx, &w); err != nil {
@@ -125,7 +124,7 @@ func Failover(ctx context.Context, o *Options) (err error) {
 		return err
 	}
 	stop()
-	if err := errors.Join(<-fed, log.Close()); err != nil {
+	if err := <-fed; err != nil {
 		return err
 	}
 	return f.checkResults(ctx, trials, many)
@@ -133,38 +132,20 @@ func Failover(ctx context.Context, o *Options) (err error) {
 
 const failoverFeed = "failover"
 
-func (f *failover) prepare(ctx context.Context) (*changelog.Writer, error) {
-	log, err := changelog.Create(f.path(failoverFeed+".wal2json"), changelog.SmallTables("busy", 1), f.options.Seed)
-	if err != nil {
-		return nil, err
-	}
-	if err := log.Touch(); err != nil {
-		return nil, err
-	}
+func (f *failover) prepare(ctx context.Context, busy *feed) (err error) {
 	f.observer, err = newObserver(f.harness, workload.NewClusterView(nil))
 	if err != nil {
-		return nil, err
+		return err
 	}
 	f.timing, err = f.readTiming(ctx)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	_, err = f.admin.CreateChangefeed(ctx, &weirv1.CreateChangefeedRequest{
-		Name: failoverFeed, Source: f.sourceURI(failoverFeed + ".wal2json"), Sink: f.sinkURI(failoverFeed + ".db"), SinkFenced: true,
-		Tables: []*weirv1.TableSpec{{Schema: "public", Name: "busy000"}}, Start: &weirv1.Position{Ts: changelog.Start},
-	})
-	if err != nil {
-		return nil, fmt.Errorf("create changefeed: %w", err)
+	if err := f.create(ctx, busy); err != nil {
+		return err
 	}
-	for d, err := range f.admin.Dispatchers(ctx, &weirv1.ListDispatchersRequest{
-		Changefeed: failoverFeed, Schema: "public", Table: "busy000",
-	}) {
-		if err != nil {
-			return nil, fmt.Errorf("find the dispatcher: %w", err)
-		}
-		f.dispatcher = d.GetId()
-	}
-	return log, nil
+	f.dispatcher, err = f.dispatcherOf(ctx, busy.name, busy.tables[0].Name)
+	return err
 }
 
 // try runs one trial, once the cluster is healthy and the table is being written.
@@ -258,7 +239,7 @@ func (f *failover) checkResults(ctx context.Context, trials, many int) error {
 	if err != nil {
 		return err
 	}
-	accepted, err := f.acceptedEpochs(ctx)
+	newest, err := f.newestEpoch(ctx)
 	if err != nil {
 		return err
 	}
@@ -282,7 +263,7 @@ func (f *failover) checkResults(ctx context.Context, trials, many int) error {
 		many, drainConcurrency)
 	for name, outages := range f.outages {
 		for _, o := range outages {
-			if !accepted.after(o.Epoch) {
+			if newest <= o.Epoch {
 				s.violate("%s: the sink's own ledger has no write under a later epoch than %d", name, o.Epoch)
 			}
 		}
@@ -312,30 +293,18 @@ func (f *failover) row(name string, bounds checker.OutageBounds, durations []tim
 	}
 }
 
-// epochs is the set of epochs under which the sink accepted writes.
-type epochs map[evidence.Epoch]bool
-
-func (e epochs) after(o evidence.Epoch) bool {
-	for epoch := range e {
-		if epoch > o {
-			return true
-		}
-	}
-	return false
-}
-
-func (f *failover) acceptedEpochs(ctx context.Context) (accepted epochs, err error) {
+// newestEpoch returns the highest epoch under which the sink has accepted a write.
+func (f *failover) newestEpoch(ctx context.Context) (newest evidence.Epoch, err error) {
 	sink, err := evidence.OpenSink(f.path(failoverFeed + ".db"))
 	if err != nil {
-		return nil, err
+		return 0, err
 	}
 	defer func() { err = errors.Join(err, sink.Close()) }()
 	entries, err := sink.Entries(ctx)
-	accepted = epochs{}
 	for _, e := range entries {
 		if e.Op == "write" {
-			accepted[e.Epoch] = true
+			newest = max(newest, e.Epoch)
 		}
 	}
-	return accepted, err
+	return newest, err
 }

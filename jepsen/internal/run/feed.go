@@ -107,6 +107,17 @@ func (o *observer) awaitAll(ctx context.Context, timeout time.Duration, wanted f
 	})
 }
 
+// dispatcherOf returns the dispatcher of a table that is not split.
+func (h *harness) dispatcherOf(ctx context.Context, feed, table string) (uint64, error) {
+	for d, err := range h.admin.Dispatchers(ctx, &weirv1.ListDispatchersRequest{Changefeed: feed, Schema: "public", Table: table}) {
+		if err != nil {
+			return 0, fmt.Errorf("find dispatcher of table %s: %w", table, err)
+		}
+		return d.GetId(), nil
+	}
+	return 0, fmt.Errorf("table %s has no dispatcher", table)
+}
+
 func (h *harness) addTable(ctx context.Context, feed, table string) error {
 	_, err := h.admin.AddTables(ctx, &weirv1.AddTablesRequest{Changefeed: feed, Tables: []*weirv1.TableSpec{{Schema: "public", Name: table}}})
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/internal/testing/process"
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/database"
 	"github.com/weir-project/weir/jepsen/internal/changelog"
@@ -58,7 +59,7 @@ func brokenBuild(ctx context.Context, o *Options) (string, error) {
 		return "", fmt.Errorf("make run directory: %w", err)
 	}
 	o.printf("building the program with its gate left open")
-	return cluster.Build(ctx, o.Dir, tag)
+	return process.Build(ctx, o.Dir, tag)
 }
 
 func fenceWorkload(control bool) *Workload {
@@ -71,9 +72,7 @@ func fenceWorkload(control bool) *Workload {
 		Tune: func(c *cluster.Config) {
 			c.Agents, c.Cuttable, c.Profile, c.Disks, c.Env = 6, true, "fast", true, variables
 		},
-		New: func(env *Environment) (Execution, error) {
-			return &fenceFaults{Environment: env, control: control}, nil
-		},
+		New:    func(env *Environment) Execution { return &fenceFaults{Environment: env, control: control} },
 		Checks: []Check{checkHashes, checkAvailability}, scripted: true, failStop: true,
 	}
 }

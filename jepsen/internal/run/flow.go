@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/history"
 	"github.com/weir-project/weir/jepsen/internal/changelog"
 	"github.com/weir-project/weir/jepsen/internal/checker"
@@ -80,10 +81,10 @@ func barriers() *Workload {
 
 func flowing(name, does string, tune func(*flow), checks ...Check) *Workload {
 	checks = append([]Check{checkConvergence}, checks...)
-	return &Workload{Name: name, Does: does, Checks: checks, New: func(env *Environment) (Execution, error) {
+	return &Workload{Name: name, Does: does, Checks: checks, New: func(env *Environment) Execution {
 		w := &flow{Environment: env, feed: &feed{name: flowFeed}}
 		tune(w)
-		return w, nil
+		return w
 	}}
 }
 
@@ -105,12 +106,7 @@ func (w *flow) Prepare(ctx context.Context) error {
 
 func integerKey(n int64) string { return hex.EncodeToString(changelog.IntegerKey(n % 12_000)) }
 
-func (env *Environment) agents() (names []string) {
-	for _, a := range env.cluster.Agents {
-		names = append(names, a.Name)
-	}
-	return names
-}
+func (env *Environment) agents() []string { return cluster.Names(env.cluster.Agents) }
 
 // keepBarriers makes the cluster retain every barrier for the checkers.
 func (w *flow) keepBarriers(ctx context.Context) error {

@@ -41,19 +41,7 @@ type harness struct {
 // stopTimeout bounds a graceful shutdown.
 const stopTimeout = 20 * time.Second
 
-func defaultCluster() cluster.Config { return cluster.Config{Servers: 3, Agents: 3} }
-
-// newHarness builds the program, starts the cluster and waits until it serves.
-func newHarness(ctx context.Context, o *Options, name string, tune func(*cluster.Config)) (*harness, error) {
-	return startHarness(ctx, o, name, func(cfg *cluster.Config) error {
-		if tune != nil {
-			tune(cfg)
-		}
-		return nil
-	})
-}
-
-// startHarness is newHarness with a configuration step that can fail.
+// startHarness builds the program, starts the cluster and waits until it serves.
 func startHarness(ctx context.Context, o *Options, name string, configure func(*cluster.Config) error) (*harness, error) {
 	dir, binary, err := o.prepareDir(ctx, name)
 	if err != nil {
@@ -63,8 +51,7 @@ func startHarness(ctx context.Context, o *Options, name string, configure func(*
 		Run: name, Seed: o.Seed, Folder: dir, Rerun: cmp.Or(o.rerun, o.Rerun(name)),
 	}}
 	o.printf("%s: seed %d, directory %s", name, o.Seed, dir)
-	cfg := defaultCluster()
-	cfg.Dir, cfg.Binary = dir, binary
+	cfg := cluster.Config{Dir: dir, Binary: binary, Servers: 3, Agents: 3}
 	if err := configure(&cfg); err != nil {
 		return nil, err
 	}
@@ -157,22 +144,18 @@ func (h *harness) controlLinks() (*caller.Links, error) {
 	for _, p := range h.cluster.Machines() {
 		servers = append(servers, caller.Server{ID: p.Name, Address: h.cluster.Address(p)})
 	}
-	l, err := caller.DialWith(servers, h.cluster.Credentials(), h.resolving(&h.control))
-	if err != nil {
-		return nil, err
-	}
-	h.onClose(l.Close)
-	return l, nil
+	return h.connect(servers, &h.control)
 }
 
 // dial makes the connections of one more client.
-func (h *harness) dial() (*caller.Links, error) {
-	l, err := caller.DialWith(h.servers, h.cluster.Credentials(), h.resolving(&net.Dialer{}))
-	if err != nil {
-		return nil, err
+func (h *harness) dial() (*caller.Links, error) { return h.connect(h.servers, &net.Dialer{}) }
+
+func (h *harness) connect(servers []caller.Server, d *net.Dialer) (*caller.Links, error) {
+	l, err := caller.Dial(servers, h.cluster.Credentials(), h.resolving(d))
+	if err == nil {
+		h.onClose(l.Close)
 	}
-	h.onClose(l.Close)
-	return l, nil
+	return l, err
 }
 
 // awaitServing waits until a leader serves and every agent is registered and live.
@@ -245,10 +228,8 @@ func (h *harness) stop() {
 
 // close releases all resources. It is safe in any state.
 func (h *harness) close() error {
+	h.cluster.Stop(2 * time.Second)
 	var errs []error
-	if h.cluster != nil {
-		h.cluster.Stop(2 * time.Second)
-	}
 	for _, release := range slices.Backward(h.closers) {
 		errs = append(errs, release())
 	}

@@ -11,13 +11,13 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/database"
 	"github.com/weir-project/weir/jepsen/history"
 	"github.com/weir-project/weir/jepsen/internal/checker"
 	"github.com/weir-project/weir/jepsen/internal/evidence"
 	"github.com/weir-project/weir/jepsen/internal/fault"
 	"github.com/weir-project/weir/jepsen/internal/link"
-	"github.com/weir-project/weir/jepsen/internal/network"
 	"github.com/weir-project/weir/jepsen/internal/sleep"
 )
 
@@ -28,8 +28,8 @@ func Lockout(ctx context.Context, o *Options) error { return compose(ctx, o, loc
 func lockoutWorkload() *Workload {
 	return &Workload{
 		Name: lockoutName, Does: "one agent sends heartbeats but cannot reach the source or the sink",
-		New: func(env *Environment) (Execution, error) {
-			return &lockout{Environment: env, seen: map[string]string{}, arrivals: map[string][]int64{}}, nil
+		New: func(env *Environment) Execution {
+			return &lockout{Environment: env, seen: map[string]string{}, arrivals: map[string][]int64{}}
 		},
 		Checks: []Check{checkHashes, checkAvailability}, scripted: true,
 	}
@@ -73,7 +73,7 @@ func (l *lockout) startGuarded(ctx context.Context, kind database.Kind) (d guard
 	if err != nil {
 		return d, err
 	}
-	d.link, err = link.NewPerClient(d.at.Address(), l.agentOf)
+	d.link, err = link.NewPerClient(d.at.Address(), func(conn net.Conn) string { return cluster.Holder(conn, l.cluster.Agents) })
 	if err != nil {
 		return d, err
 	}
@@ -82,18 +82,6 @@ func (l *lockout) startGuarded(ctx context.Context, kind database.Kind) (d guard
 	relayed.Port = d.link.Port()
 	d.uri = relayed.URL()
 	return d, nil
-}
-
-// agentOf names the agent that has opened a connection.
-func (l *lockout) agentOf(conn net.Conn) string {
-	pids := make([]int, len(l.cluster.Agents))
-	for i, agent := range l.cluster.Agents {
-		pids[i] = agent.PID()
-	}
-	if pid := network.Holder(conn, pids); pid != 0 {
-		return l.cluster.Agents[slices.Index(pids, pid)].Name
-	}
-	return ""
 }
 
 // Prepare creates one changefeed that fits on one agent, and one with a table that is split over all of them.

@@ -30,7 +30,6 @@ type observer struct {
 	mu        sync.Mutex
 	operators map[uint64]checker.Operator
 	hashes    []checker.Hash
-	leaders   map[string]int
 	// restores convert the log indexes that the observer records into positions; see [history.Restores].
 	restores history.Restores
 }
@@ -55,10 +54,7 @@ func newObserver(h *harness, view *workload.ClusterView) (*observer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &observer{
-		harness: h, links: links, view: view, operators: map[uint64]checker.Operator{},
-		leaders: map[string]int{},
-	}, nil
+	return &observer{harness: h, links: links, view: view, operators: map[uint64]checker.Operator{}}, nil
 }
 
 // run polls until ctx is done. Errors are ignored, because the next poll retries.
@@ -178,12 +174,7 @@ func (o *observer) leader(ctx context.Context) string {
 
 // compareHashes asks every server for its state hash at the newest index that all have applied.
 func (o *observer) compareHashes(ctx context.Context) {
-	applied, leader := o.applied(ctx)
-	o.mu.Lock()
-	if leader != "" {
-		o.leaders[leader]++
-	}
-	o.mu.Unlock()
+	applied, _ := o.applied(ctx)
 	if len(applied) < len(o.harness.servers) {
 		return
 	}

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weir-project/weir/jepsen/cluster"
+	"github.com/weir-project/weir/internal/testing/process"
 	"github.com/weir-project/weir/jepsen/internal/fault"
 )
 
@@ -110,7 +110,7 @@ func (o *Options) prepareDir(ctx context.Context, name string) (dir, binary stri
 		return dir, binary, nil
 	}
 	o.printf("building the program under test")
-	binary, err = cluster.Build(ctx, dir)
+	binary, err = process.Build(ctx, dir)
 	return dir, binary, err
 }
 

@@ -28,10 +28,10 @@ func postgresWorkload() *Workload {
 	return &Workload{
 		Name: PostgresWorkload,
 		Does: "pgbench and DDL are replicated with pgoutput through sink-rollback, sink-replaced, kills, pauses and partitions",
-		New: func(env *Environment) (Execution, error) {
+		New: func(env *Environment) Execution {
 			plan := postgresPlanOf(env.options)
 			moves := &shuffler{Environment: env, rand: rand.New(rand.NewPCG(env.Seed, 1)), accounts: plan.accounts}
-			return &postgres{Environment: env, plan: plan, shuffler: moves}, nil
+			return &postgres{Environment: env, plan: plan, shuffler: moves}
 		},
 		Checks: []Check{checkHashes, checkAvailability}, scripted: true,
 	}

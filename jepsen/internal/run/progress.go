@@ -1,6 +1,7 @@
 package run
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -29,10 +30,7 @@ func (p *progress) print(ctx context.Context) { p.of.options.printf("%s", p.line
 // line formats the current status.
 func (p *progress) line(ctx context.Context) string {
 	outcomes := p.of.recorder.Outcomes()
-	leader := p.of.leaders.leader(ctx)
-	if leader == "" {
-		leader = "none"
-	}
+	leader := cmp.Or(p.of.leaders.leader(ctx), "none")
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	active := "none"

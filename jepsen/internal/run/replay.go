@@ -45,17 +45,15 @@ func (p replayPlan) compared() int { return 10 * p.restarts }
 // Replay checks that restarts reproduce the state. It sends a few thousand commands while it kills the servers in turn. Each
 // restarts from its snapshot and log, and must then report the same state hashes as before, and as the other servers.
 func Replay(ctx context.Context, o *Options) (err error) {
-	b, err := newHarness(ctx, o, "replay", func(c *cluster.Config) {
+	b, err := startHarness(ctx, o, "replay", func(c *cluster.Config) error {
 		c.SnapshotThreshold, c.SnapshotInterval, c.TrailingLogs = 200, time.Second, 100
+		return nil
 	})
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, b.close()) }()
-	plan := replayPlan{commands: 4000, restarts: 12}
-	if o.Short {
-		plan = replayPlan{commands: 1000, restarts: 3}
-	}
+	plan := replayPlan{commands: sized(o, 4000, 1000), restarts: sized(o, 12, 3)}
 	r := &replay{harness: b, rand: rand.New(rand.NewPCG(o.Seed, 0x5eed)), view: workload.NewClusterView([]string{"n1", "n2", "n3"})}
 	if err := r.prepare(ctx); err != nil {
 		return err
@@ -93,14 +91,10 @@ func (r *replay) drive(ctx context.Context, plan replayPlan) error {
 	work, stop := context.WithCancel(ctx)
 	defer stop()
 	var wait sync.WaitGroup
-	failed := make(chan error, 1)
+	var requestErr error
 	wait.Go(func() { r.observer.run(work) })
 	admissions := &workload.Admissions{Clients: r.clients, Board: r.view, Rate: 200, TwinShare: 20}
-	wait.Go(func() {
-		if err := admissions.Run(work); err != nil {
-			failed <- err
-		}
-	})
+	wait.Go(func() { requestErr = admissions.Run(work) })
 	wait.Go(func() { r.sampleHashes(work) })
 	err := r.restartAll(ctx, plan)
 	for err == nil && r.recorder.Count() < plan.operations() && ctx.Err() == nil {
@@ -108,12 +102,7 @@ func (r *replay) drive(ctx context.Context, plan replayPlan) error {
 	}
 	stop()
 	wait.Wait()
-	select {
-	case ferr := <-failed:
-		err = errors.Join(err, ferr)
-	default:
-	}
-	return err
+	return errors.Join(err, requestErr)
 }
 
 // sampleHashes keeps recording the servers' hashes at the newest index that all have applied.
@@ -206,33 +195,24 @@ func (r *replay) awaitTail(ctx context.Context, server int, name string) {
 }
 
 // newestSnapshot returns the index of a server's latest snapshot, whose directory is named term-index-time.
-func (r *replay) newestSnapshot(server string) uint64 {
-	newest := uint64(0)
-	for _, pattern := range []string{"snapshots/*-*-*", "*/snapshots/*-*-*"} {
-		list, err := filepath.Glob(filepath.Join(r.cluster.DataDir(server), pattern))
-		if err != nil {
-			continue
-		}
-		for _, dir := range list {
-			parts := strings.Split(filepath.Base(dir), "-")
-			if index, err := strconv.ParseUint(parts[1], 10, 64); err == nil {
-				newest = max(newest, index)
-			}
+func (r *replay) newestSnapshot(server string) (newest uint64) {
+	for _, dir := range r.snapshotFiles(server, "*-*-*") {
+		if index, err := strconv.ParseUint(strings.Split(filepath.Base(dir), "-")[1], 10, 64); err == nil {
+			newest = max(newest, index)
 		}
 	}
 	return newest
 }
 
 // snapshotsOf counts complete snapshots in a server's data directory.
-func (r *replay) snapshotsOf(server string) int {
-	found := 0
-	for _, pattern := range []string{"snapshots/*/meta.json", "*/snapshots/*/meta.json"} {
-		list, err := filepath.Glob(filepath.Join(r.cluster.DataDir(server), pattern))
-		if err == nil {
-			found += len(list)
-		}
+func (r *replay) snapshotsOf(server string) int { return len(r.snapshotFiles(server, "*/meta.json")) }
+
+func (r *replay) snapshotFiles(server, pattern string) (paths []string) {
+	for _, dir := range []string{"snapshots", "*/snapshots"} {
+		list, _ := filepath.Glob(filepath.Join(r.cluster.DataDir(server), dir, pattern)) // fails only for a malformed pattern
+		paths = append(paths, list...)
 	}
-	return found
+	return paths
 }
 
 // awaitRestart waits until a restarted server has applied entries again, and all servers respond.
@@ -260,10 +240,7 @@ func (r *replay) rereadHashes(ctx context.Context) {
 		seen[h.Index] = true
 	}
 	indexes := slices.Sorted(maps.Keys(seen))
-	if len(indexes) > newest {
-		indexes = indexes[len(indexes)-newest:]
-	}
-	for _, index := range indexes {
+	for _, index := range indexes[max(0, len(indexes)-newest):] {
 		r.observer.hashesAt(ctx, index)
 	}
 }

@@ -20,12 +20,7 @@ func (h *harness) checkDurable(ctx context.Context) ([]*history.Operation, error
 	if err := h.awaitServing(ctx, 30*time.Second); err != nil {
 		h.summary.violate("after the faults: %v", err)
 	}
-	again, err := resendAll(ctx, h, ops)
-	if err != nil {
-		return nil, err
-	}
-	h.summary.add(checker.Replays(ops, again))
-	return ops, nil
+	return ops, h.checkReplays(ctx, ops)
 }
 
 // resendSample bounds the requests that checkDurableSample sends again. A long run has hundreds of thousands.
@@ -45,16 +40,11 @@ func (h *harness) checkDurableSample(ctx context.Context) error {
 	for i := 0; i < len(decided); i += len(decided)/resendSample + 1 {
 		sample = append(sample, decided[i])
 	}
-	again, err := resendAll(ctx, h, sample)
-	if err != nil {
-		return err
-	}
-	h.summary.add(checker.Replays(sample, again))
-	return nil
+	return h.checkReplays(ctx, sample)
 }
 
-// resendAll resends every request under its original id and returns the responses.
-func resendAll(ctx context.Context, h *harness, ops []*history.Operation) (map[string]history.Response, error) {
+// checkReplays resends every request under its original id, and compares the responses with the history.
+func (h *harness) checkReplays(ctx context.Context, ops []*history.Operation) error {
 	const workers = 8
 	first := map[string]*history.Operation{}
 	var order []string
@@ -70,7 +60,7 @@ func resendAll(ctx context.Context, h *harness, ops []*history.Operation) (map[s
 	for w := range workers {
 		links, err := h.dial()
 		if err != nil {
-			return nil, err
+			return err
 		}
 		c := &caller.Caller{Name: "again", Links: links, Pinned: -1, Try: 2 * time.Second}
 		wait.Go(func() {
@@ -84,7 +74,8 @@ func resendAll(ctx context.Context, h *harness, ops []*history.Operation) (map[s
 		})
 	}
 	wait.Wait()
-	return responses, nil
+	h.summary.add(checker.Replays(ops, responses))
+	return nil
 }
 
 // resend retries a request for a few seconds until it gets a verdict. If an attempt ends with an unknown outcome, it sets

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/history"
+	"github.com/weir-project/weir/jepsen/internal/caller"
 	"github.com/weir-project/weir/jepsen/internal/changelog"
 	"github.com/weir-project/weir/jepsen/internal/checker"
 	"github.com/weir-project/weir/jepsen/internal/fault"
@@ -41,9 +42,9 @@ type rolling struct {
 func rollingOperations() *Workload {
 	return &Workload{
 		Name: "rolling", Does: "agents are drained and all processes restarted in turn, with 5 s client timeouts",
-		New: func(env *Environment) (Execution, error) {
+		New: func(env *Environment) Execution {
 			f := &feed{name: flowFeed, tables: changelog.SmallTables("w", 24), rate: 200}
-			return &rolling{flow: &flow{Environment: env, feed: f, rate: 40}}, nil
+			return &rolling{flow: &flow{Environment: env, feed: f, rate: 40}}
 		},
 		Checks: []Check{checkConvergence, checkFlow, checkWatermark, checkRolling}, Forbids: fault.Rewinds | fault.ControlsServers,
 	}
@@ -54,10 +55,11 @@ func (w *rolling) Prepare(ctx context.Context) error {
 	if err := w.flow.Prepare(ctx); err != nil {
 		return err
 	}
-	w.race.NoMerges = true
 	for _, c := range w.clients {
 		for _, one := range []workload.Doer{c.Doer, c.Twin} {
-			setTimeout(one, clientTimeout)
+			if direct, ok := one.(*caller.Caller); ok {
+				direct.Total = clientTimeout
+			}
 		}
 	}
 	return nil

@@ -35,10 +35,7 @@ func (f *shardFencing) outageKinds() []*fault.Kind {
 	unreachable.Family = fault.Network
 	unreachable.Begin = func(context.Context, *fault.Environment, []*cluster.Process, *rand.Rand) (fault.Injection, error) {
 		heal := f.cutFromServers(f.cluster.Agents...)
-		return fault.Injection{Detail: "no worker reaches a server", Mend: func(context.Context) error {
-			heal()
-			return nil
-		}}, nil
+		return fault.Injection{Detail: "no worker reaches a server", Mend: fault.Infallible(heal)}, nil
 	}
 	kinds := []*fault.Kind{
 		renamed(outagePrefix+"killed", leases("kill-servers", 5, 8)),
@@ -64,13 +61,7 @@ func (f *shardFencing) recoverBefore(k *fault.Kind) {
 }
 
 func (f *shardFencing) cutFromServers(workers ...*cluster.Process) (heal func()) {
-	var from, to []string
-	for _, p := range workers {
-		from = append(from, p.Name)
-	}
-	for _, p := range f.cluster.Servers {
-		to = append(to, p.Name)
-	}
+	from, to := cluster.Names(workers), cluster.Names(f.cluster.Servers)
 	lift := f.net.Apply(hosts.Rule{From: from, To: to, Cut: true}, hosts.Rule{From: to, To: from, Cut: true})
 	return func() { lift() }
 }

@@ -73,8 +73,8 @@ func (u *shardSetup) workload(control bool) *Workload {
 			c.Profile, c.SnapshotThreshold, c.SnapshotInterval, c.TrailingLogs = "fast", 1000, time.Second, 256
 			c.Metrics = true
 		},
-		New: func(env *Environment) (Execution, error) {
-			return &shardFencing{Environment: env, shardSetup: u, control: control, sampler: groupSampler{env: env}}, nil
+		New: func(env *Environment) Execution {
+			return &shardFencing{Environment: env, shardSetup: u, control: control, sampler: groupSampler{env: env}}
 		},
 		install: func(ctx context.Context, o *Options, c *cluster.Config) error {
 			return u.installWorkers(ctx, o, c, control)

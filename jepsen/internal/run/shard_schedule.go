@@ -186,12 +186,10 @@ func (f *shardFencing) overlappingKinds() []*fault.Kind {
 
 // loneKinds returns the faults that check the recovery themselves or hit many workers, and therefore overlap no others.
 func (f *shardFencing) loneKinds() []*fault.Kind {
-	kinds := []*fault.Kind{fault.Named("rolling-restart"), {
-		Name: "rolling-workers", Family: fault.Processes, Begin: f.restartWorkers,
-		Aim: func(context.Context, *fault.Environment, []*cluster.Process, *rand.Rand) []*cluster.Process {
-			return f.cluster.Agents
-		},
-	}}
+	kinds := []*fault.Kind{
+		fault.Named("rolling-restart"),
+		{Name: "rolling-workers", Family: fault.Processes, Aim: fault.AllAgents, Begin: f.restartWorkers},
+	}
 	kinds = append(kinds, f.applicationKinds()...)
 	if f.failsafe {
 		kinds = slices.Concat(kinds, f.outageKinds(), f.failoverKinds())
@@ -255,8 +253,7 @@ func (f *shardFencing) restartWorkers(_ context.Context, _ *fault.Environment, t
 
 func (f *shardFencing) restartWorker(ctx context.Context, p *cluster.Process) error {
 	p.Stop(stopTimeout)
-	incarnations := p.Incarnations()
-	if status := incarnations[len(incarnations)-1].Status; status != "exit status 0" {
+	if status := p.Latest().Status; status != "exit status 0" {
 		f.summary.violate("the graceful shutdown of %s ended with %s; see %s", p.Name, status, p.LogFile)
 	}
 	if err := p.Start(); err != nil {

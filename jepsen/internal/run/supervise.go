@@ -15,11 +15,7 @@ import (
 func (c *composed) supervise(ctx context.Context, scheduler *fault.Scheduler) {
 	for ; ctx.Err() == nil; sleep.For(ctx, 50*time.Millisecond) {
 		for _, p := range c.cluster.WithSpares() {
-			incarnations := p.Incarnations()
-			if len(incarnations) == 0 {
-				continue
-			}
-			last := incarnations[len(incarnations)-1]
+			last := p.Latest()
 			if last.Gone == 0 || last.Signalled != 0 || last.Status == cluster.StatusRemoved {
 				continue
 			}

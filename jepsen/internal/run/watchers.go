@@ -44,9 +44,9 @@ type follower struct {
 func watches() *Workload {
 	return &Workload{
 		Name: "watch", Does: "watchers stream changes and poll placement histories at every server, and must see each change",
-		New: func(env *Environment) (Execution, error) {
+		New: func(env *Environment) Execution {
 			f := &feed{name: flowFeed, tables: changelog.SmallTables("w", 8), rate: 40}
-			return &watching{flow: &flow{Environment: env, feed: f, rate: 60}}, nil
+			return &watching{flow: &flow{Environment: env, feed: f, rate: 60}}
 		},
 		Checks: []Check{checkConvergence, checkFlow, checkWatches, checkStreamsAgainstHistory}, Forbids: fault.Rewinds,
 	}

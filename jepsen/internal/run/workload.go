@@ -16,7 +16,7 @@ type Workload struct {
 	Name, Does string
 	// Tune optionally adjusts the cluster configuration.
 	Tune func(*cluster.Config)
-	New  func(*Environment) (Execution, error)
+	New  func(*Environment) Execution
 	// Checks run in addition to the common checkers.
 	Checks []Check
 	// Forbids excludes the fault kinds that the workload or its checkers cannot handle.

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/weir-project/weir/jepsen/cluster"
+	"github.com/weir-project/weir/internal/testing/process"
 	"github.com/weir-project/weir/jepsen/internal/report"
 	"github.com/weir-project/weir/jepsen/internal/run"
 )
@@ -63,7 +63,7 @@ func (c *Config) build(ctx context.Context) error {
 		return nil
 	}
 	c.printf("building the program under test")
-	_, err := cluster.Build(ctx, c.Folder)
+	_, err := process.Build(ctx, c.Folder)
 	return err
 }
 

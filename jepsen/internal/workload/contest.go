@@ -107,18 +107,17 @@ func (c *Contest) updateTargets(list []Target) (done []string) {
 
 // missing returns how many tables must be added so that Tables of them have a dispatcher below the request limit.
 func (c *Contest) missing(list []Target) int {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	open := map[string]bool{}
-	for _, p := range list {
-		if c.requests[p.ID] < c.Most {
-			open[p.Table] = true
-		}
-	}
 	if c.Keeper == nil {
 		return 0
 	}
-	return max(0, c.Tables-len(open))
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return max(0, c.Tables-c.tablesOf(c.belowLimit(list)))
+}
+
+// belowLimit returns the targets that may get further requests. It requires the lock.
+func (c *Contest) belowLimit(list []Target) []Target {
+	return slices.DeleteFunc(slices.Clone(list), func(p Target) bool { return c.requests[p.ID] >= c.Most })
 }
 
 // Choose generates a client's next request.
@@ -126,7 +125,7 @@ func (c *Contest) Choose(client *Client) (history.Spec, bool) {
 	r := client.Rand
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	open := slices.DeleteFunc(slices.Clone(c.targets), func(p Target) bool { return c.requests[p.ID] >= c.Most })
+	open := c.belowLimit(c.targets)
 	if len(open) == 0 || c.tablesOf(open) < c.Tables/2 { // wait for new tables, or all clients would race for the few that remain
 		return history.Spec{}, false
 	}
