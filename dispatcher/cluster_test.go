@@ -55,7 +55,7 @@ func newSmallCluster(t *testing.T) *smallCluster {
 	var err error
 	c.leader, err = leader.New(leader.Config{
 		Limits:   limits,
-		Proposer: c, Viewer: c, Confirm: c.Confirm, Appends: c.Appends(), Clock: c.clk, Timers: clock.SystemTimers{},
+		Proposer: c, Viewer: c, Confirm: c.Confirm, Changed: c.Changed, Appends: c.Appends(), Clock: c.clk, Timers: clock.SystemTimers{},
 		Timing: fence.DefaultTiming(), StepDown: func(string) {}, WallMS: func() int64 { return 0 }, Logger: hclog.NewNullLogger(),
 	})
 	require.NoError(t, err)

@@ -44,7 +44,7 @@ type Config struct {
 	// SinceBulk returns how long ago the state machine was last busy with an entry that takes long on every server. The leader does
 	// not count that time towards stepping down. It must not block. Nil means never.
 	SinceBulk func() time.Duration
-	// Changed returns a channel that is closed when the next entry is applied. If it is nil, the leader polls the Viewer.
+	// Changed returns a channel that is closed when the next entry is applied.
 	Changed func() <-chan struct{}
 	// Appends holds when this process received log entries; it outlives terms.
 	Appends *fence.Appends
@@ -79,6 +79,7 @@ func (c *Config) Validate() error {
 		{"Proposer", c.Proposer != nil},
 		{"Viewer", c.Viewer != nil},
 		{"Confirm", c.Confirm != nil},
+		{"Changed", c.Changed != nil},
 		{"Appends", c.Appends != nil},
 		{"Clock", c.Clock != nil},
 		{"Timers", c.Timers != nil},
