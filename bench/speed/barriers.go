@@ -53,10 +53,10 @@ func (w *weirCluster) passBarrier(ctx context.Context, log *changeLog, i int) er
 	return retry(ctx, "pass a barrier", func(context.Context) error {
 		time.Sleep(100 * time.Millisecond)
 		all, err := w.barrierTimes()
-		if err != nil || len(all) <= i {
-			return fmt.Errorf("%d barriers have passed: %w", len(all), err)
+		if err == nil && len(all) <= i {
+			return fmt.Errorf("only %d barriers have passed", len(all))
 		}
-		return nil
+		return err
 	})
 }
 
