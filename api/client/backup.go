@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 
-	"github.com/weir-project/weir/api/internal/conns"
 	"github.com/weir-project/weir/api/weirv1"
 )
 
@@ -18,12 +17,9 @@ func (c *Client) Backup(ctx context.Context, w io.Writer, read *weirv1.ReadOptio
 	e := c.findServer(search, func(address string) *Error {
 		try, cancel := context.WithTimeout(search, c.config.Try)
 		defer cancel()
-		cc, err := c.conns.Get(address)
-		if err == nil {
-			err = conns.Ready(try, cc)
-		}
-		if err != nil {
-			return unreachable(address, err)
+		cc, e := c.connect(try, address)
+		if e != nil {
+			return e
 		}
 		transfer, cancelStream := context.WithCancel(ctx)
 		defer cancelStream()

@@ -172,20 +172,28 @@ func (k *call) nextRound(ctx context.Context, find *search, wait *backoff) *Erro
 	return nil
 }
 
+// connect returns a connection that is ready. After an error, nothing has been sent.
+func (c *Client) connect(ctx context.Context, address string) (*conns.Conn, *Error) {
+	cc, err := c.conns.Get(address)
+	if err == nil {
+		err = conns.Ready(ctx, cc)
+	}
+	if err != nil {
+		return nil, unreachable(address, err)
+	}
+	return cc, nil
+}
+
 // attempt sends the request to one server.
 func (k *call) attempt(ctx context.Context, address string) *Error {
 	expiry := clock.Wall().Add(k.attemptTimeout)
 	try, cancel := context.WithDeadline(ctx, expiry)
 	defer cancel()
-	cc, err := k.client.conns.Get(address)
-	if err != nil {
-		return unreachable(address, err)
-	}
-	if err := conns.Ready(try, cc); err != nil {
-		return unreachable(address, err)
+	cc, e := k.client.connect(try, address)
+	if e != nil {
+		return e
 	}
 	proto.Reset(k.resp)
-	var e *Error
 	if read, ok := k.extensibleRead(); ok {
 		e = k.invokeProbing(k.client.allowRelay(ctx, cc), cc, read, expiry)
 	} else {
@@ -262,14 +270,9 @@ func (k *call) contextError(ctx context.Context) *Error {
 			Because("%s", k.lastErr.Parts().Summary).Next("retry with the same request id to get the result")))
 	}
 	if k.lastErr == nil {
-		return k.withRequestID(&Error{
-			Class: NotProposed, Reason: outcome.ReasonUnreachable, Facts: map[string]string{}, Err: cause,
-			Message: "the deadline passed before a server was tried",
-		})
+		return k.withRequestID(searchEnded(ctx, nil))
 	}
-	last := *k.lastErr
-	last.Err = errors.Join(cause, k.lastErr.Err)
-	return &last
+	return searchEnded(ctx, k.lastErr)
 }
 
 // withRequestID adds the request's id and timestamp to e, so that the caller can retry.

@@ -12,7 +12,6 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/weir-project/weir/api/internal/conns"
-	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/internal/base/identity"
 	"github.com/weir-project/weir/internal/base/identity/grpctls"
@@ -115,16 +114,6 @@ type Client struct {
 	discovering   sync.Once
 	stopDiscovery func() // set by discovering
 
-	changefeeds weirv1.ChangefeedsClient
-	tables      weirv1.TablesClient
-	dispatchers weirv1.DispatchersClient
-	operators   weirv1.OperatorsClient
-	nodes       weirv1.NodesClient
-	cluster     weirv1.ClusterClient
-	barriers    weirv1.BarriersClient
-	explain     weirv1.ExplainClient
-	members     weirv1.MembersClient
-	sessions    weirv1.NodeSessionClient
 }
 
 // New returns a client that connects on first use.
@@ -148,16 +137,6 @@ func New(config Config) (*Client, error) {
 		conns: conns.New(conns.Config{Credentials: config.Credentials, Dial: config.Dial}), pin: newClusterPin(&config),
 	}
 	c.conns.Prefetch(config.Addresses)
-	c.changefeeds = weirv1.NewChangefeedsClient(c)
-	c.tables = weirv1.NewTablesClient(c)
-	c.dispatchers = weirv1.NewDispatchersClient(c)
-	c.operators = weirv1.NewOperatorsClient(c)
-	c.nodes = weirv1.NewNodesClient(c)
-	c.cluster = weirv1.NewClusterClient(c)
-	c.barriers = weirv1.NewBarriersClient(c)
-	c.members = weirv1.NewMembersClient(c)
-	c.explain = weirv1.NewExplainClient(c)
-	c.sessions = weirv1.NewNodeSessionClient(c)
 	return c, nil
 }
 

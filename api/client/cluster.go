@@ -3,97 +3,86 @@ package client
 import (
 	"context"
 
-	"github.com/weir-project/weir/api/internal/conns"
+	"google.golang.org/grpc"
+
 	"github.com/weir-project/weir/api/weirv1"
 )
 
 // Nodes lists the nodes by name.
 func (c *Client) Nodes(ctx context.Context, read *weirv1.ReadOptions) ([]*weirv1.Node, error) {
-	req := &weirv1.ListNodesRequest{Read: read}
-	return collect(paginate(ctx, c.nodes.ListNodes, req, (*weirv1.ListNodesResponse).GetNodes))
+	return c.ListNodes(ctx, &weirv1.ListNodesRequest{Read: read})
 }
 
 // Node returns one node.
 func (c *Client) Node(ctx context.Context, name string, read *weirv1.ReadOptions) (*weirv1.Node, error) {
-	resp, err := c.nodes.GetNode(ctx, &weirv1.GetNodeRequest{Read: read, Name: name})
+	resp, err := weirv1.NewNodesClient(c).GetNode(ctx, &weirv1.GetNodeRequest{Read: read, Name: name})
 	return resp.GetNode(), err
 }
 
 // FenceNode stops renewing an incarnation's lease; 0 selects the live one. It returns the incarnation that was fenced.
 func (c *Client) FenceNode(ctx context.Context, name string, incarnation uint64, why string) (uint64, error) {
-	resp, err := c.nodes.FenceNode(ctx, &weirv1.FenceNodeRequest{Name: name, Incarnation: incarnation, Why: why})
+	resp, err := weirv1.NewNodesClient(c).FenceNode(ctx, &weirv1.FenceNodeRequest{Name: name, Incarnation: incarnation, Why: why})
 	return resp.GetIncarnation(), err
 }
 
 // Status returns the cluster's status. With probe, it includes each member's own status.
 func (c *Client) Status(ctx context.Context, probe bool, read *weirv1.ReadOptions) (*weirv1.GetStatusResponse, error) {
-	return c.cluster.GetStatus(ctx, &weirv1.GetStatusRequest{Read: read, ProbeMembers: probe})
+	return weirv1.NewClusterClient(c).GetStatus(ctx, &weirv1.GetStatusRequest{Read: read, ProbeMembers: probe})
 }
 
 // ServerStatus returns the local status of the server at address, without retries or forwarding.
 func (c *Client) ServerStatus(ctx context.Context, address string) (*weirv1.GetServerStatusResponse, error) {
-	var resp *weirv1.GetServerStatusResponse
-	err := c.callServer(ctx, address, func(ctx context.Context, server weirv1.ClusterClient) (err error) {
-		resp, err = server.GetServerStatus(ctx, &weirv1.GetServerStatusRequest{})
-		return err
-	})
-	return resp, err
+	return callServer(ctx, c, address, weirv1.ClusterClient.GetServerStatus, &weirv1.GetServerStatusRequest{})
 }
 
 // HashAt returns the state hash of the server at address after the entry at index.
 func (c *Client) HashAt(ctx context.Context, address string, index uint64) (*weirv1.Digest, error) {
-	var resp *weirv1.HashAtResponse
-	err := c.callServer(ctx, address, func(ctx context.Context, server weirv1.ClusterClient) (err error) {
-		resp, err = server.HashAt(ctx, &weirv1.HashAtRequest{Index: index})
-		return err
-	})
+	resp, err := callServer(ctx, c, address, weirv1.ClusterClient.HashAt, &weirv1.HashAtRequest{Index: index})
 	return resp.GetHash(), err
 }
 
 // callServer makes a single attempt at the server at address.
-func (c *Client) callServer(
-	ctx context.Context, address string, invoke func(context.Context, weirv1.ClusterClient) error,
-) error {
+func callServer[Req, Resp any](
+	ctx context.Context, c *Client, address string, method func(weirv1.ClusterClient, context.Context, Req, ...grpc.CallOption) (*Resp, error), req Req,
+) (*Resp, error) {
 	ctx, cancel := context.WithTimeout(ctx, min(c.config.Try, c.config.Call))
 	defer cancel()
-	cc, err := c.conns.Get(address)
+	cc, e := c.connect(ctx, address)
+	if e != nil {
+		return nil, e
+	}
+	resp, err := method(weirv1.NewClusterClient(cc), ctx, req)
 	if err != nil {
-		return unreachable(address, err)
+		return nil, decode(err, address, false)
 	}
-	if err := conns.Ready(ctx, cc); err != nil {
-		return unreachable(address, err)
-	}
-	if err := invoke(ctx, weirv1.NewClusterClient(cc)); err != nil {
-		return decode(err, address, false)
-	}
-	return nil
+	return resp, nil
 }
 
 // StartDrain starts moving all dispatchers off a node. [Client.Node] reports the progress.
 func (c *Client) StartDrain(ctx context.Context, name string) (*weirv1.ResponseHeader, error) {
-	resp, err := c.nodes.StartDrain(ctx, &weirv1.StartDrainRequest{Name: name})
+	resp, err := weirv1.NewNodesClient(c).StartDrain(ctx, &weirv1.StartDrainRequest{Name: name})
 	return resp.GetHeader(), err
 }
 
 // ClearDrain ends a drain.
 func (c *Client) ClearDrain(ctx context.Context, name string) (*weirv1.ResponseHeader, error) {
-	resp, err := c.nodes.ClearDrain(ctx, &weirv1.ClearDrainRequest{Name: name})
+	resp, err := weirv1.NewNodesClient(c).ClearDrain(ctx, &weirv1.ClearDrainRequest{Name: name})
 	return resp.GetHeader(), err
 }
 
 // Policy returns the replicated limits.
 func (c *Client) Policy(ctx context.Context, read *weirv1.ReadOptions) (*weirv1.Policy, error) {
-	resp, err := c.cluster.GetPolicy(ctx, &weirv1.GetPolicyRequest{Read: read})
+	resp, err := weirv1.NewClusterClient(c).GetPolicy(ctx, &weirv1.GetPolicyRequest{Read: read})
 	return resp.GetPolicy(), err
 }
 
 // SetPolicy changes the limits named in UpdateFields, or all of them. The header is optional.
 func (c *Client) SetPolicy(ctx context.Context, req *weirv1.SetPolicyRequest) (*weirv1.ResponseHeader, error) {
-	resp, err := c.cluster.SetPolicy(ctx, req)
+	resp, err := weirv1.NewClusterClient(c).SetPolicy(ctx, req)
 	return resp.GetHeader(), err
 }
 
 // UpgradeCluster raises the cluster's feature level, which cannot be undone. The header is optional.
 func (c *Client) UpgradeCluster(ctx context.Context, req *weirv1.UpgradeClusterRequest) (*weirv1.UpgradeClusterResponse, error) {
-	return c.cluster.UpgradeCluster(ctx, req)
+	return weirv1.NewClusterClient(c).UpgradeCluster(ctx, req)
 }

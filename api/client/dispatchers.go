@@ -11,16 +11,16 @@ import (
 func (c *Client) Dispatchers(
 	ctx context.Context, filter *weirv1.ListDispatchersRequest,
 ) iter.Seq2[*weirv1.Dispatcher, error] {
-	return paginate(ctx, c.dispatchers.ListDispatchers, filter, (*weirv1.ListDispatchersResponse).GetDispatchers)
+	return paginate(ctx, weirv1.NewDispatchersClient(c).ListDispatchers, filter, (*weirv1.ListDispatchersResponse).GetDispatchers)
 }
 
 // Dispatcher returns one dispatcher.
 func (c *Client) Dispatcher(ctx context.Context, id uint64, read *weirv1.ReadOptions) (*weirv1.Dispatcher, error) {
-	resp, err := c.dispatchers.GetDispatcher(ctx, &weirv1.GetDispatcherRequest{Read: read, Dispatcher: id})
+	resp, err := weirv1.NewDispatchersClient(c).GetDispatcher(ctx, &weirv1.GetDispatcherRequest{Read: read, Dispatcher: id})
 	return resp.GetDispatcher(), err
 }
 
 // History returns the retained placement history of a dispatcher, which may have been removed.
 func (c *Client) History(ctx context.Context, id uint64, read *weirv1.ReadOptions) (*weirv1.GetHistoryResponse, error) {
-	return c.dispatchers.GetHistory(ctx, &weirv1.GetHistoryRequest{Read: read, Dispatcher: id})
+	return weirv1.NewDispatchersClient(c).GetHistory(ctx, &weirv1.GetHistoryRequest{Read: read, Dispatcher: id})
 }

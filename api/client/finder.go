@@ -200,10 +200,11 @@ func (c *Client) tryServers(ctx context.Context, wait *backoff, try func(address
 		last = moreInformative(last, e)
 		c.recordFailure(find, address, e)
 	}
-	return c.explainRedirect(openContextError(ctx, last))
+	return c.explainRedirect(searchEnded(ctx, last))
 }
 
-func openContextError(ctx context.Context, last *Error) *Error {
+// searchEnded returns the error of a search whose context is done. last is its most informative failure, or nil.
+func searchEnded(ctx context.Context, last *Error) *Error {
 	if last == nil {
 		return &Error{
 			Class: NotProposed, Reason: outcome.ReasonUnreachable, Facts: map[string]string{}, Err: context.Cause(ctx),

@@ -94,7 +94,7 @@ func (c *Client) Workers(ctx context.Context, group string, read *weirv1.ReadOpt
 
 // ListNodes lists the nodes that a request selects, by name. [Client.Nodes] omits the workers of groups.
 func (c *Client) ListNodes(ctx context.Context, req *weirv1.ListNodesRequest) ([]*weirv1.Node, error) {
-	return collect(paginate(ctx, c.nodes.ListNodes, req, (*weirv1.ListNodesResponse).GetNodes))
+	return collect(paginate(ctx, weirv1.NewNodesClient(c).ListNodes, req, (*weirv1.ListNodesResponse).GetNodes))
 }
 
 // Owner returns the owner of a shard, or of the shard that a key belongs to.

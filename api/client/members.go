@@ -15,7 +15,7 @@ import (
 
 // Members lists the servers by id, with their replication progress.
 func (c *Client) Members(ctx context.Context, read *weirv1.ReadOptions) ([]*weirv1.MemberState, error) {
-	resp, err := c.members.ListMembers(ctx, &weirv1.ListMembersRequest{Read: read})
+	resp, err := weirv1.NewMembersClient(c).ListMembers(ctx, &weirv1.ListMembersRequest{Read: read})
 	if err == nil && !resp.GetHeader().GetStale() {
 		c.learnMembers(c.finder.first(), resp.GetMembers())
 	}
@@ -24,18 +24,18 @@ func (c *Client) Members(ctx context.Context, read *weirv1.ReadOptions) ([]*weir
 
 // Join adds the calling server to the cluster. The header is optional.
 func (c *Client) Join(ctx context.Context, req *weirv1.JoinRequest) (*weirv1.JoinResponse, error) {
-	return c.members.Join(ctx, req)
+	return weirv1.NewMembersClient(c).Join(ctx, req)
 }
 
 // RemoveServer starts a server's removal, which is complete when Members omits it. The header is optional.
 func (c *Client) RemoveServer(ctx context.Context, req *weirv1.RemoveServerRequest) (*weirv1.ResponseHeader, error) {
-	resp, err := c.members.RemoveServer(ctx, req)
+	resp, err := weirv1.NewMembersClient(c).RemoveServer(ctx, req)
 	return resp.GetHeader(), err
 }
 
 // TransferLeadership makes a voter the leader and returns its id. An empty id selects any caught-up voter.
 func (c *Client) TransferLeadership(ctx context.Context, id string) (string, error) {
-	resp, err := c.members.TransferLeadership(ctx, &weirv1.TransferLeadershipRequest{Id: id})
+	resp, err := weirv1.NewMembersClient(c).TransferLeadership(ctx, &weirv1.TransferLeadershipRequest{Id: id})
 	return resp.GetLeader(), err
 }
 

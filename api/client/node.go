@@ -65,7 +65,7 @@ func (d *NodeDialer) ReportExit(ctx context.Context, node fsm.NodeName, inc fsm.
 // ReportCrash is [NodeDialer.ReportExit] with the shard whose code has ended a worker's process, and one line on the cause. Either
 // may be empty. Only a named shard is charged with the crash, so name none in doubt.
 func (d *NodeDialer) ReportCrash(ctx context.Context, node fsm.NodeName, inc fsm.Incarnation, bootID, shard, cause string) error {
-	_, err := d.client.sessions.ReportExit(ctx, &weirv1.ReportExitRequest{
+	_, err := weirv1.NewNodeSessionClient(d.client).ReportExit(ctx, &weirv1.ReportExitRequest{
 		Header: d.newHeader(node), Node: string(node), Incarnation: uint64(inc), BootId: bootID, Shard: shard, Cause: cause,
 	})
 	return err
@@ -76,7 +76,7 @@ func (d *NodeDialer) register(ctx context.Context, r session.Registration, gone 
 	key := registrationKey{r, gone}
 	req := nodewire.FromRegistration(r)
 	req.Header, req.Gone = d.header(key), uint64(gone)
-	resp, err := d.client.sessions.Register(ctx, req)
+	resp, err := weirv1.NewNodeSessionClient(d.client).Register(ctx, req)
 	d.recordOutcome(key, err)
 	if err != nil {
 		return session.Registered{}, err
@@ -123,6 +123,6 @@ const maxGoodbyePositions = 200_000
 func (d *NodeDialer) Goodbye(ctx context.Context, g fsm.Goodbye) error {
 	req := nodewire.FromGoodbye(g.Node, g.Incarnation, g.Stopped[:min(len(g.Stopped), maxGoodbyePositions)])
 	req.Header = d.newHeader(g.Node)
-	_, err := d.client.sessions.Goodbye(ctx, req)
+	_, err := weirv1.NewNodeSessionClient(d.client).Goodbye(ctx, req)
 	return err
 }

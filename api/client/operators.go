@@ -16,7 +16,7 @@ func (c *Client) AdmitOperator(ctx context.Context, operator *weirv1.OperatorSpe
 
 // Admit is AdmitOperator with a caller-supplied header.
 func (c *Client) Admit(ctx context.Context, req *weirv1.AdmitOperatorRequest) (*weirv1.Admission, error) {
-	resp, err := c.operators.AdmitOperator(ctx, req)
+	resp, err := weirv1.NewOperatorsClient(c).AdmitOperator(ctx, req)
 	return resp.GetAdmission(), err
 }
 
@@ -24,7 +24,7 @@ func (c *Client) Admit(ctx context.Context, req *weirv1.AdmitOperatorRequest) (*
 func (c *Client) AdmitBatch(
 	ctx context.Context, req *weirv1.AdmitBatchRequest,
 ) (*weirv1.AdmitBatchResponse, error) {
-	return c.operators.AdmitBatch(ctx, req)
+	return weirv1.NewOperatorsClient(c).AdmitBatch(ctx, req)
 }
 
 // operatorsPerCall bounds one AdmitMany RPC. It must be a multiple of operatorsPerChunk, the server's chunk size.
@@ -37,7 +37,7 @@ const operatorsPerCall, operatorsPerChunk = 4096, 256
 // operators that were already decided keep their verdicts.
 func (c *Client) AdmitMany(ctx context.Context, req *weirv1.AdmitManyRequest) ([]*weirv1.AdmitVerdict, error) {
 	if req.GetAllOrNothing() || len(req.GetOperators()) <= operatorsPerCall {
-		resp, err := c.operators.AdmitMany(ctx, req)
+		resp, err := weirv1.NewOperatorsClient(c).AdmitMany(ctx, req)
 		return resp.GetVerdicts(), err
 	}
 	header := req.GetHeader()
@@ -51,7 +51,7 @@ func (c *Client) AdmitMany(ctx context.Context, req *weirv1.AdmitManyRequest) ([
 	var verdicts []*weirv1.AdmitVerdict
 	chunk := req.GetFirstChunk()
 	for part := range slices.Chunk(req.GetOperators(), operatorsPerCall) {
-		resp, err := c.operators.AdmitMany(ctx, &weirv1.AdmitManyRequest{Header: header, Operators: part, FirstChunk: chunk})
+		resp, err := weirv1.NewOperatorsClient(c).AdmitMany(ctx, &weirv1.AdmitManyRequest{Header: header, Operators: part, FirstChunk: chunk})
 		if err != nil {
 			return verdicts, err
 		}
@@ -63,13 +63,13 @@ func (c *Client) AdmitMany(ctx context.Context, req *weirv1.AdmitManyRequest) ([
 
 // CancelOperator cancels an operator by id.
 func (c *Client) CancelOperator(ctx context.Context, id uint64) (*weirv1.ResponseHeader, error) {
-	resp, err := c.operators.CancelOperator(ctx, &weirv1.CancelOperatorRequest{OpId: id})
+	resp, err := weirv1.NewOperatorsClient(c).CancelOperator(ctx, &weirv1.CancelOperatorRequest{OpId: id})
 	return resp.GetHeader(), err
 }
 
 // Operator returns a running operator, or a finished one that is still retained.
 func (c *Client) Operator(ctx context.Context, id uint64, read *weirv1.ReadOptions) (*weirv1.Operator, error) {
-	resp, err := c.operators.GetOperator(ctx, &weirv1.GetOperatorRequest{Read: read, OpId: id})
+	resp, err := weirv1.NewOperatorsClient(c).GetOperator(ctx, &weirv1.GetOperatorRequest{Read: read, OpId: id})
 	return resp.GetOperator(), err
 }
 
@@ -77,7 +77,7 @@ func (c *Client) Operator(ctx context.Context, id uint64, read *weirv1.ReadOptio
 func (c *Client) Operators(
 	ctx context.Context, filter *weirv1.ListOperatorsRequest,
 ) iter.Seq2[*weirv1.Operator, error] {
-	return paginate(ctx, c.operators.ListOperators, filter, (*weirv1.ListOperatorsResponse).GetOperators)
+	return paginate(ctx, weirv1.NewOperatorsClient(c).ListOperators, filter, (*weirv1.ListOperatorsResponse).GetOperators)
 }
 
 // waitStepMS bounds each long poll, so that a server failure is detected quickly.
@@ -88,7 +88,7 @@ const waitStepMS = 2000
 func (c *Client) WaitOperator(ctx context.Context, id uint64) (*weirv1.Operator, error) {
 	var seen *weirv1.Operator
 	for {
-		resp, err := c.operators.WaitOperator(ctx, &weirv1.WaitOperatorRequest{OpId: id, WaitMs: waitStepMS})
+		resp, err := weirv1.NewOperatorsClient(c).WaitOperator(ctx, &weirv1.WaitOperatorRequest{OpId: id, WaitMs: waitStepMS})
 		if err != nil && seen != nil && ctx.Err() != nil {
 			return seen, stillRunningError(ctx, seen)
 		}

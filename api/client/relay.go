@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -82,12 +83,7 @@ func (c *Client) allowRelay(ctx context.Context, cc *conns.Conn) context.Context
 }
 
 func printable(text string) bool {
-	for _, r := range text {
-		if r < ' ' || r > '~' {
-			return false
-		}
-	}
-	return true
+	return !strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' })
 }
 
 // awaitResponse makes a harmless call on a connection whose session has fallen silent. If only the responses are lost, the leader would

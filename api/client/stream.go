@@ -23,17 +23,14 @@ type serverStream[M any] struct {
 func (w *serverStream[M]) dial(ctx, search context.Context, address string) *Error {
 	try, cancel := context.WithTimeout(search, w.client.config.Try)
 	defer cancel()
-	cc, err := w.client.conns.Get(address)
-	if err == nil {
-		err = conns.Ready(try, cc)
-	}
-	if err != nil {
-		return unreachable(address, err)
+	cc, e := w.client.connect(try, address)
+	if e != nil {
+		return e
 	}
 	ctx, cancelStream := context.WithCancel(ctx)
 	defer context.AfterFunc(try, cancelStream)()
-	w.address, w.close = address, cancelStream
-	w.stream, err = w.start(w.client.pin.outgoing(w.client.allowRelay(ctx, cc)), cc)
+	stream, err := w.start(w.client.pin.outgoing(w.client.allowRelay(ctx, cc)), cc)
+	w.address, w.stream, w.close = address, stream, cancelStream
 	if err != nil {
 		cancelStream()
 		return decode(err, address, false)

@@ -70,7 +70,7 @@ func (s *survey) report(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, discoveryPeriod)
 	defer cancel()
 	ctx = metadata.AppendToOutgoingContext(ctx, outcome.MetaSecondCluster, last.address+" "+last.cluster)
-	if _, err := s.client.members.ListMembers(ctx, &weirv1.ListMembersRequest{}); err == nil {
+	if _, err := weirv1.NewMembersClient(s.client).ListMembers(ctx, &weirv1.ListMembersRequest{}); err == nil {
 		s.reported = last
 	}
 }
