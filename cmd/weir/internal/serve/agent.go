@@ -81,7 +81,7 @@ func Agent(ctx context.Context, cfg AgentConfig) error {
 		Labels:      cfg.Labels,
 		Weight:      cfg.Weight,
 		Authorize:   authorize,
-		Reason:      reasonOf,
+		Reason:      client.Reason,
 		Abort: func(reason string) {
 			logger.Error("fatal error; exiting", "reason", reason)
 			cfg.Log.FlushWithin(abortFlush)
@@ -140,14 +140,6 @@ func processAddress() string {
 		host = "unknown host"
 	}
 	return fmt.Sprintf("%s, process %d", host, os.Getpid())
-}
-
-// reasonOf returns the reason code of a client error, or "".
-func reasonOf(err error) string {
-	if e, ok := errors.AsType[*client.Error](err); ok {
-		return e.Reason
-	}
-	return ""
 }
 
 func (cfg *AgentConfig) connect(store *identity.Store, logger hclog.Logger) (*client.Client, error) {
