@@ -177,3 +177,17 @@ func execute(x *call.Call) (err error) {
 	x.Line = line
 	return line.Run(x)
 }
+
+// processFlags returns the flags of weir server and weir agent.
+func processFlags(x *call.Call) (flags []*kong.Flag, _ error) {
+	parser, err := newParser(x, nil)
+	if err != nil {
+		return nil, fmt.Errorf("commands: %w", err)
+	}
+	for _, command := range parser.Model.Children {
+		if command.Name == "server" || command.Name == "agent" {
+			flags = append(flags, command.Flags...)
+		}
+	}
+	return flags, nil
+}

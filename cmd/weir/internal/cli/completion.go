@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -182,7 +183,7 @@ func (c completion) names(ctx context.Context, kind, current string) []string {
 	}
 	value := func(name, variable string) string {
 		text, _ := c.values[name].(string)
-		return call.OrElse(text, c.env.Getenv(variable))
+		return cmp.Or(text, c.env.Getenv(variable))
 	}
 	flags := &call.Connection{Dir: value("dir", "WEIR_DIR"), Timeout: completeTimeout}
 	flags.TLSFlags = call.TLSFlags{TLSCA: value("tls-ca", "WEIR_TLS_CA"), TLSCert: value("tls-cert", "WEIR_TLS_CERT"), TLSKey: value("tls-key", "WEIR_TLS_KEY")}
@@ -217,29 +218,17 @@ func namesOf(ctx context.Context, api *client.Client, kind string) (names []stri
 	switch kind {
 	case "changefeed":
 		all, err := api.Changefeeds(ctx, read)
-		for _, f := range all {
-			names = append(names, f.GetName())
-		}
-		return names, err
+		return show.Rows(all, (*weirv1.Changefeed).GetName), err
 	case "group":
 		all, err := api.Groups(ctx, read)
-		for _, g := range all {
-			names = append(names, g.GetName())
-		}
-		return names, err
+		return show.Rows(all, (*weirv1.Group).GetName), err
 	case "dispatcher":
 		all, _, err := call.Collect(api.Dispatchers(ctx, &weirv1.ListDispatchersRequest{Read: read}), maxCompletions)
-		for _, d := range all {
-			names = append(names, call.Number(d.GetId()))
-		}
-		return names, err
+		return show.Rows(all, func(d *weirv1.Dispatcher) string { return call.Number(d.GetId()) }), err
 	case "operator":
 		running := &weirv1.ListOperatorsRequest{Read: read, State: weirv1.OperatorState_OPERATOR_STATE_RUNNING}
 		all, _, err := call.Collect(api.Operators(ctx, running), maxCompletions)
-		for _, o := range all {
-			names = append(names, show.Token(o.GetId()))
-		}
-		return names, err
+		return show.Rows(all, func(o *weirv1.Operator) string { return show.Token(o.GetId()) }), err
 	default:
 		all, err := api.ListNodes(ctx, &weirv1.ListNodesRequest{Read: read, IncludeGroups: true})
 		for _, n := range all {

@@ -238,18 +238,13 @@ func (b *collection) fetch(transport http.RoundTripper, url string) (string, err
 
 // addSettings stores Weir's variables from this command's environment, and its settings from the files.
 func (b *collection) addSettings(paths []string) error {
-	parser, err := newParser(b.x, nil)
+	flags, err := processFlags(b.x)
 	if err != nil {
-		return fmt.Errorf("commands: %w", err)
+		return err
 	}
 	known := map[string]bool{"WEIR_FLAGS": true, "WEIR_DIR": true}
-	for _, command := range parser.Model.Children {
-		if command.Name != "server" && command.Name != "agent" {
-			continue
-		}
-		for _, f := range command.Flags {
-			known[f.Name], known[call.VariableOf(f)] = true, true
-		}
+	for _, f := range flags {
+		known[f.Name], known[call.VariableOf(f)] = true, true
 	}
 	var environment strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(known)) {

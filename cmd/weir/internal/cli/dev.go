@@ -57,16 +57,9 @@ func (c *devCmd) Run(x *call.Call) error {
 
 // clearConfiguration removes the variables that would configure the child processes of weir dev for another cluster.
 func clearConfiguration(x *call.Call) error {
-	parser, err := newParser(x, nil)
-	if err != nil {
-		return fmt.Errorf("commands: %w", err)
+	flags, err := processFlags(x)
+	for _, f := range flags {
+		_ = os.Unsetenv(call.VariableOf(f)) // cannot fail on Unix
 	}
-	for _, command := range parser.Model.Children {
-		if command.Name == "server" || command.Name == "agent" {
-			for _, f := range command.Flags {
-				_ = os.Unsetenv(call.VariableOf(f)) // cannot fail on Unix
-			}
-		}
-	}
-	return nil
+	return err
 }

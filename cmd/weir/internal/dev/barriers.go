@@ -1,6 +1,7 @@
 package dev
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -54,10 +55,7 @@ func (d *demo) checkBarriers(ctx context.Context, db *sql.DB, ledger []write) (v
 	again := 0
 	for n, b := range all {
 		r := show.BarrierRow(b)
-		text := r.Statement
-		if text == "" {
-			text = "sync point"
-		}
+		text := cmp.Or(r.Statement, "sync point")
 		g.Add(fmt.Sprint(n+1), r.At, clip.Text(text, maxStatement), r.State(), show.Entry(r.OpenedAt), show.Entry(r.GrantedAt), show.Entry(r.WrittenAt),
 			show.Entry(r.EndedAt), fmt.Sprint(r.Permission), show.Dash(r.WriterNode))
 		again += max(0, int(r.Permission)-1)
@@ -140,7 +138,7 @@ var errBarrierEnded = errors.New("the barrier ended before it was observed")
 
 // awaitBarrier waits for a barrier to open. It returns errBarrierEnded if the barrier has already ended.
 func (d *demo) awaitBarrier(ctx context.Context, at fsm.Position) (found *weirv1.Barrier, err error) {
-	err = d.untilEvery(ctx, time.Millisecond, faultLimit, func(ctx context.Context) (bool, error) {
+	err = untilEvery(ctx, time.Millisecond, faultLimit, func(ctx context.Context) (bool, error) {
 		all, err := d.barriers(ctx)
 		for _, b := range all {
 			if show.ToPosition(b.GetAt()) == at {

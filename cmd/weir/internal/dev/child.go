@@ -12,28 +12,14 @@ import (
 	"github.com/weir-project/weir/cmd/weir/internal/spawn"
 )
 
-// role distinguishes the kinds of children.
-type role uint8
+// role distinguishes the kinds of children. That of a server or an agent is its subcommand.
+type role string
 
 const (
-	roleServer role = iota + 1
-	roleAgent
-	roleWorker // of the demo "shards"
+	roleServer role = "server"
+	roleAgent  role = "agent"
+	roleWorker role = "worker" // of the demo "shards"
 )
-
-// String returns the role's name, which for a server or an agent is its subcommand.
-func (r role) String() string {
-	switch r {
-	case roleServer:
-		return "server"
-	case roleAgent:
-		return "agent"
-	case roleWorker:
-		return "worker"
-	default:
-		return "unset"
-	}
-}
 
 // child is a named, restartable process.
 type child struct {
@@ -122,13 +108,6 @@ func (c *child) exitStatus() string {
 	return c.cmd.ProcessState.String()
 }
 
-// exitExpected reports whether this process stopped or killed the child.
-func (c *child) exitExpected() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.expected
-}
-
 // unexpectedExit returns the exit code of the latest process if it has exited without being stopped by this one.
 func (c *child) unexpectedExit() (code int, ok bool) {
 	c.mu.Lock()
@@ -147,15 +126,20 @@ func (c *child) signal(s os.Signal) error {
 	return c.cmd.Process.Signal(s)
 }
 
+// expectExit returns the latest process, and records that the caller is about to end it.
+func (c *child) expectExit() (cmd *exec.Cmd, done <-chan struct{}) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.expected = true
+	return c.cmd, c.done
+}
+
 // kill sends SIGKILL and reports whether the process died of it.
 func (c *child) kill() bool {
 	if !c.running() {
 		return false
 	}
-	c.mu.Lock()
-	c.expected = true
-	cmd, done := c.cmd, c.done
-	c.mu.Unlock()
+	cmd, done := c.expectExit()
 	_ = cmd.Process.Kill() // fails only if the process has exited
 	<-done
 	return spawn.Killed(cmd.ProcessState)
@@ -166,19 +150,14 @@ func (c *child) stop(limit time.Duration) bool {
 	if !c.running() {
 		return true
 	}
-	c.mu.Lock()
-	c.expected = true
-	cmd, done := c.cmd, c.done
-	c.mu.Unlock()
+	cmd, done := c.expectExit()
 	if cmd.Process.Signal(syscall.SIGTERM) != nil {
 		_ = c.pipe.Close() // without signals, EOF requests the shutdown
 	}
-	late := time.NewTimer(limit)
-	defer late.Stop()
 	select {
 	case <-done:
 		return true
-	case <-late.C:
+	case <-time.After(limit):
 		_ = cmd.Process.Kill()
 		<-done
 		return false

@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/weir-project/weir/cmd/weir/internal/show"
 )
 
 // Comparison describes how a replica table differs from the source table.
@@ -83,11 +85,7 @@ func (c *Comparison) example(format string, args ...any) {
 
 // keyOf joins a row's key columns.
 func keyOf(row []string, key []int) string {
-	parts := make([]string, len(key))
-	for i, at := range key {
-		parts[i] = row[at]
-	}
-	return strings.Join(parts, "|")
+	return strings.Join(show.Rows(key, func(at int) string { return row[at] }), "|")
 }
 
 // keyColumns finds the columns of the replica's primary key in the CSV's header; nil if there is no such table.
@@ -131,11 +129,7 @@ func eachRow(ctx context.Context, db *sql.DB, table string, columns []string, vi
 		if err := rows.Scan(into...); err != nil {
 			return fmt.Errorf("read replica of %s: %w", table, err)
 		}
-		row := make([]string, len(columns))
-		for i, v := range values {
-			row[i] = v.String
-		}
-		visit(row)
+		visit(show.Rows(values, func(v sql.NullString) string { return v.String }))
 	}
 	return rows.Err()
 }

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/weir-project/weir/api/client"
@@ -19,6 +20,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/sink/sqlite"
 	"github.com/weir-project/weir/dispatcher/source/wal2json"
 	"github.com/weir-project/weir/internal/base/advice"
+	"github.com/weir-project/weir/internal/base/position"
 )
 
 // The demo's changefeed.
@@ -109,7 +111,7 @@ func (d *demo) run(ctx context.Context) error {
 	if err := d.create(ctx); err != nil {
 		return fmt.Errorf("create the changefeed: %w", err)
 	}
-	err := d.until(ctx, settleLimit, func(ctx context.Context) (bool, error) {
+	err := until(ctx, settleLimit, func(ctx context.Context) (bool, error) {
 		all, err := d.dispatchers(ctx)
 		return len(all) == splitInto+len(feedTables()) && running(all), err // with the trigger
 	})
@@ -133,17 +135,13 @@ func (d *demo) perform(ctx context.Context) (faultResults, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	d.feed.hold(0)
-	shown, fed := make(chan struct{}), make(chan struct{})
-	go func() {
-		defer close(shown)
-		d.show(ctx)
-	}()
-	go func() {
-		defer close(fed)
+	var background sync.WaitGroup
+	background.Go(func() { d.show(ctx) })
+	background.Go(func() {
 		if err := d.feed.run(ctx, d.growing); err != nil {
 			cancel(err)
 		}
-	}()
+	})
 	faults, err := d.faults(ctx)
 	if err == nil {
 		d.logf("every planned fault has been injected and healed; the rest of the log follows")
@@ -153,8 +151,7 @@ func (d *demo) perform(ctx context.Context) (faultResults, error) {
 		err = cause
 	}
 	cancel(nil)
-	<-shown
-	<-fed
+	background.Wait()
 	return faults, err
 }
 
@@ -162,7 +159,7 @@ func (d *demo) perform(ctx context.Context) (faultResults, error) {
 func (d *demo) awaitCaughtUp(ctx context.Context) error {
 	end := d.feed.end()
 	var behind string
-	err := d.until(ctx, d.cfg.Pace+settleLimit, func(ctx context.Context) (bool, error) {
+	err := until(ctx, d.cfg.Pace+settleLimit, func(ctx context.Context) (bool, error) {
 		all, err := d.dispatchers(ctx)
 		if err != nil || d.feed.fraction() < 1 {
 			return false, err
@@ -206,7 +203,7 @@ func (d *demo) create(ctx context.Context) error {
 	}
 	_, err := d.api.CreateChangefeed(ctx, &weirv1.CreateChangefeedRequest{
 		Name: feedName, Source: wal2json.Scheme + ":" + d.growing + "?follow=true", Sink: sqlite.Scheme + ":" + d.replica + "?ledger=true",
-		SinkFenced: true, Start: show.FromPosition(d.feed.start()), Tables: tables, SyncPointEvery: syncEvery,
+		SinkFenced: true, Start: position.Encode(d.feed.start()), Tables: tables, SyncPointEvery: syncEvery,
 		Patterns: &weirv1.TablePatterns{Include: []string{feedSchema + ".*"}}, // the log creates further tables
 	})
 	return err

@@ -10,6 +10,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/position"
 )
 
 // A barrier usually ends within milliseconds. To change an owner while one is open, the demo holds back the traffic of another participant's
@@ -26,7 +27,7 @@ func (d *demo) delayRenamedTable(ctx context.Context, r *faultResults) error {
 	if err := d.setBalancing(ctx, false); err != nil {
 		return err
 	}
-	return d.until(ctx, faultLimit, func(ctx context.Context) (bool, error) {
+	return until(ctx, faultLimit, func(ctx context.Context) (bool, error) {
 		barriers, err := d.barriers(ctx)
 		if isOpen := func(b *weirv1.Barrier) bool { return b.GetEndedAt() == 0 }; len(barriers) < earlier || slices.ContainsFunc(barriers, isOpen) {
 			return false, err // those need every agent
@@ -63,8 +64,8 @@ func (d *demo) moveTrigger(ctx context.Context, r *faultResults) (err error) {
 	if err != nil {
 		return err
 	}
-	req := &weirv1.GetBarrierRequest{Changefeed: feedName, At: show.FromPosition(d.feed.position(eventRename)), Record: true}
-	return d.until(ctx, faultLimit, func(ctx context.Context) (bool, error) {
+	req := &weirv1.GetBarrierRequest{Changefeed: feedName, At: position.Encode(d.feed.position(eventRename)), Record: true}
+	return until(ctx, faultLimit, func(ctx context.Context) (bool, error) {
 		b, err := d.api.Barrier(ctx, req)
 		reports := b.GetRecord().GetReports()
 		i := slices.IndexFunc(reports, func(one *weirv1.CountedReport) bool { return one.GetDroppedAt() != 0 })

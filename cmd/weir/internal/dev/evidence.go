@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
-	"github.com/weir-project/weir/dispatcher/keycode"
 	"github.com/weir-project/weir/dispatcher/sink/sqlite"
 	"github.com/weir-project/weir/fsm"
 )
@@ -167,10 +167,11 @@ func findHandovers(all []write) Evidence {
 	for _, r := range order {
 		held := intervals[r]
 		slices.SortFunc(held, byEpoch)
+		keys := show.Keys(&weirv1.Span{Start: []byte(r.start), End: []byte(r.end)})
 		for i, t := range held[1:] {
 			before := held[i]
 			e.Handovers = append(e.Handovers, Handover{
-				Table: r.table, Keys: keys(r), From: before.epoch, To: t.epoch, Before: before.session, After: t.session,
+				Table: r.table, Keys: keys, From: before.epoch, To: t.epoch, Before: before.session, After: t.session,
 				Gap: time.Duration(t.first - before.last),
 			})
 		}
@@ -189,14 +190,3 @@ func addWrite(held []*ownershipInterval, w write) []*ownershipInterval {
 }
 
 func byEpoch(a, b *ownershipInterval) int { return cmp.Compare(a.epoch, b.epoch) }
-
-func keys(r keyRange) string {
-	start, end := "-inf", "+inf"
-	if r.start != "" {
-		start = keycode.Describe(r.start)
-	}
-	if r.end != "" {
-		end = keycode.Describe(r.end)
-	}
-	return "[" + start + ", " + end + ")"
-}

@@ -59,6 +59,12 @@ type faultResults struct {
 	endDelay func()
 }
 
+// summarize logs the effect of a fault, and keeps it for the summary.
+func (d *demo) summarize(r *faultResults, format string, args ...any) {
+	r.summaries = append(r.summaries, fmt.Sprintf(format, args...))
+	d.logf(format, args...)
+}
+
 // step is one fault, injected at a fraction of the log or, if event is set, once that DDL event's barrier opens.
 type step struct {
 	fraction float64
@@ -101,7 +107,7 @@ func (d *demo) faults(ctx context.Context) (faultResults, error) {
 	steps := d.steps()
 	for i, s := range steps {
 		d.feed.hold(s.fraction)
-		if err := d.until(ctx, d.cfg.Pace+faultLimit, func(context.Context) (bool, error) { return d.feed.due(s.fraction), nil }); err != nil {
+		if err := until(ctx, d.cfg.Pace+faultLimit, func(context.Context) (bool, error) { return d.feed.due(s.fraction), nil }); err != nil {
 			return r, fmt.Errorf("%s: wait for the feed: %w", s.name, err)
 		}
 		if s.prepare != nil {
@@ -138,11 +144,11 @@ const lastFraction = 0.95
 
 // until polls cond until it holds or limit expires. Errors are expected during faults, so the last one is reported only on
 // timeout.
-func (d *demo) until(ctx context.Context, limit time.Duration, cond func(context.Context) (bool, error)) error {
-	return d.untilEvery(ctx, 25*time.Millisecond, limit, cond)
+func until(ctx context.Context, limit time.Duration, cond func(context.Context) (bool, error)) error {
+	return untilEvery(ctx, 25*time.Millisecond, limit, cond)
 }
 
-func (d *demo) untilEvery(ctx context.Context, period, limit time.Duration, cond func(context.Context) (bool, error)) error {
+func untilEvery(ctx context.Context, period, limit time.Duration, cond func(context.Context) (bool, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	var last error
@@ -169,7 +175,7 @@ func (d *demo) move(ctx context.Context, r *faultResults) error {
 	var winners []*weirv1.Admission
 	began := time.Now()
 	// All requests lose if the scheduler has just moved the dispatcher itself. The race is then repeated.
-	err := d.until(ctx, faultLimit, func(ctx context.Context) (_ bool, err error) {
+	err := until(ctx, faultLimit, func(ctx context.Context) (_ bool, err error) {
 		var destinations []string
 		chosen, destinations, err = d.choose(ctx)
 		if chosen == nil {
@@ -298,7 +304,7 @@ func (d *demo) admit(
 ) error {
 	began := time.Now()
 	var admitted *weirv1.Admission
-	err := d.until(ctx, faultLimit, func(ctx context.Context) (bool, error) {
+	err := until(ctx, faultLimit, func(ctx context.Context) (bool, error) {
 		spec, err := buildSpec(ctx)
 		if err != nil || spec == nil {
 			return false, err
@@ -314,9 +320,7 @@ func (d *demo) admit(
 	if err != nil {
 		return err
 	}
-	text := fmt.Sprintf("%s of dispatcher %d was done in %s", what, o.GetDispatcher(), since(began))
-	r.summaries = append(r.summaries, text)
-	d.logf("%s", text)
+	d.summarize(r, "%s of dispatcher %d was done in %s", what, o.GetDispatcher(), since(began))
 	return nil
 }
 

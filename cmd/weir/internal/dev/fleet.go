@@ -121,7 +121,7 @@ func (f *fleet) consoleURL() string { return "http://" + f.state.HTTP[0] + "/" }
 func (f *fleet) add(r role, name, addresses string, args ...string) {
 	f.children = append(f.children, &child{
 		role: r, name: name, addresses: addresses, log: filepath.Join(f.dir, name+".log"),
-		args: append([]string{r.String(), "--stop-on-stdin-eof"}, args...),
+		args: append([]string{string(r), "--stop-on-stdin-eof"}, args...),
 	})
 }
 
@@ -151,7 +151,7 @@ func (f *fleet) start(c *child) error {
 	defer f.mu.Unlock()
 	f.state.Processes = nil
 	for _, c := range f.children {
-		f.state.Processes = append(f.state.Processes, ProcessState{Name: c.name, Role: c.role.String(), PID: c.pid(), Log: c.log})
+		f.state.Processes = append(f.state.Processes, ProcessState{Name: c.name, Role: string(c.role), PID: c.pid(), Log: c.log})
 	}
 	return f.state.write(f.dir)
 }
@@ -219,7 +219,7 @@ func (f *fleet) releasePorts() {
 func (f *fleet) table(out *screen) {
 	g := show.NewGrid("ROLE", "NAME", "PID", "ADDRESSES", "LOG")
 	for _, c := range f.children {
-		g.Add(c.role.String(), c.name, strconv.Itoa(c.pid()), c.addresses, c.log)
+		g.Add(string(c.role), c.name, strconv.Itoa(c.pid()), c.addresses, c.log)
 	}
 	out.grid(g, "nothing was started")
 }

@@ -17,7 +17,7 @@ import (
 
 // chooseVictim waits until choose names a running agent, and returns that agent with its dispatchers.
 func (d *demo) chooseVictim(ctx context.Context, choose func([]*weirv1.Dispatcher) string) (victim *child, owned []*weirv1.Dispatcher, err error) {
-	err = d.until(ctx, faultLimit, func(ctx context.Context) (bool, error) {
+	err = until(ctx, faultLimit, func(ctx context.Context) (bool, error) {
 		all, err := d.dispatchers(ctx)
 		name := choose(all)
 		owned = slices.DeleteFunc(all, func(one *weirv1.Dispatcher) bool { return one.GetNode() != name })
@@ -74,18 +74,16 @@ func (d *demo) cutOffOwner(ctx context.Context, r *faultResults) error {
 	r.seen.selfFencing = fmt.Sprintf("%s was cut off from the servers, and stopped writing %s before its work moved.", victim.name, margin.Round(time.Millisecond))
 	heal()
 	d.logf("node %s had stopped itself %s before the first successor began; its partition ends", victim.name, margin.Round(time.Millisecond))
-	return d.until(ctx, faultLimit, d.holdsLease(victim))
+	return until(ctx, faultLimit, d.holdsLease(victim))
 }
 
 func (d *demo) awaitTakeover(ctx context.Context, r *faultResults, victim string, owned []*weirv1.Dispatcher) error {
 	began := time.Now()
 	r.victims = append(r.victims, owned...)
-	if err := d.until(ctx, faultLimit, func(ctx context.Context) (bool, error) { return d.takenOver(ctx, owned) }); err != nil {
+	if err := until(ctx, faultLimit, func(ctx context.Context) (bool, error) { return d.takenOver(ctx, owned) }); err != nil {
 		return fmt.Errorf("the dispatchers %s of %s do not run elsewhere: %w", ids(owned), victim, err)
 	}
-	text := fmt.Sprintf("%d dispatchers of %s ran elsewhere after %s", len(owned), victim, since(began))
-	r.summaries = append(r.summaries, text)
-	d.logf("%s", text)
+	d.summarize(r, "%d dispatchers of %s ran elsewhere after %s", len(owned), victim, since(began))
 	return nil
 }
 
@@ -124,11 +122,7 @@ func busiest(all []*weirv1.Dispatcher) string {
 }
 
 func ids(all []*weirv1.Dispatcher) string {
-	words := make([]string, len(all))
-	for i, one := range all {
-		words[i] = fmt.Sprint(one.GetId())
-	}
-	return strings.Join(words, ", ")
+	return strings.Join(show.Rows(all, func(one *weirv1.Dispatcher) string { return fmt.Sprint(one.GetId()) }), ", ")
 }
 
 // takenOver reports whether each dispatcher that still exists runs under a later epoch.
@@ -162,7 +156,7 @@ func (d *demo) killLeader(ctx context.Context, r *faultResults) error {
 	}
 	// An owner that the new leader has not heard could still be expired.
 	for _, one := range before {
-		if err := d.until(ctx, faultLimit, d.holdsLease(d.fleet.byName(one.GetNode()))); err != nil {
+		if err := until(ctx, faultLimit, d.holdsLease(d.fleet.byName(one.GetNode()))); err != nil {
 			return fmt.Errorf("node %s has no lease from the new leader: %w", one.GetNode(), err)
 		}
 	}
@@ -182,7 +176,7 @@ func (d *demo) killLeader(ctx context.Context, r *faultResults) error {
 func (d *demo) replaceLeader(ctx context.Context, r *faultResults) (former, leader string, err error) {
 	var victim *child
 	var term uint64
-	err = d.until(ctx, faultLimit, func(ctx context.Context) (bool, error) {
+	err = until(ctx, faultLimit, func(ctx context.Context) (bool, error) {
 		status, err := d.api.Status(ctx, false, nil)
 		victim, term = d.fleet.byName(status.GetLeader()), status.GetTerm()
 		return victim != nil && victim.running(), err
@@ -196,7 +190,7 @@ func (d *demo) replaceLeader(ctx context.Context, r *faultResults) (former, lead
 	}
 	d.logf("kill -9 of server %s (pid %d), the leader of term %d", victim.name, pid, term)
 	var next *weirv1.GetStatusResponse
-	err = d.until(ctx, faultLimit, func(ctx context.Context) (bool, error) {
+	err = until(ctx, faultLimit, func(ctx context.Context) (bool, error) {
 		var err error
 		next, err = d.api.Status(ctx, false, nil)
 		return next.GetTerm() > term && next.GetLeader() != "" && next.GetLeader() != victim.name, err
@@ -204,10 +198,8 @@ func (d *demo) replaceLeader(ctx context.Context, r *faultResults) (former, lead
 	if err != nil {
 		return "", "", fmt.Errorf("no new leader: %w", err)
 	}
-	text := fmt.Sprintf("server %s became leader, in term %d, %s after the leader %s was killed",
+	d.summarize(r, "server %s became leader, in term %d, %s after the leader %s was killed",
 		next.GetLeader(), next.GetTerm(), since(began), victim.name)
-	r.summaries = append(r.summaries, text)
-	d.logf("%s", text)
 	return victim.name, next.GetLeader(), d.restart(ctx, victim, func(ctx context.Context) (bool, error) {
 		status, err := d.api.Status(ctx, true, nil)
 		return slices.ContainsFunc(status.GetMembers(), func(m *weirv1.Member) bool {
@@ -222,7 +214,7 @@ func (d *demo) restart(ctx context.Context, c *child, joined func(context.Contex
 		return err
 	}
 	d.logf("%s %s is restarted (pid %d)", c.role, c.name, c.pid())
-	if err := d.until(ctx, faultLimit, joined); err != nil {
+	if err := until(ctx, faultLimit, joined); err != nil {
 		return fmt.Errorf("%s %s has not rejoined: %w", c.role, c.name, err)
 	}
 	return nil

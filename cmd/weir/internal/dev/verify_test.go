@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/position"
 )
 
 func handover(from, to uint64, gap time.Duration) Handover {
@@ -203,7 +203,7 @@ func TestBarrierCheckFindsMisorderedWrites(t *testing.T) {
 	}
 	ddl := write{op: "ddl", resume: at(10, fsm.StageDDL)}
 	b := &weirv1.Barrier{
-		At: show.FromPosition(at(10, fsm.StageDDL)), Status: weirv1.BarrierStatus_BARRIER_STATUS_ENDED,
+		At: position.Encode(at(10, fsm.StageDDL)), Status: weirv1.BarrierStatus_BARRIER_STATUS_ENDED,
 		Result: weirv1.BarrierResult_BARRIER_RESULT_WRITTEN,
 		Spec:   &weirv1.BarrierSpec{Influence: weirv1.Influence_INFLUENCE_TABLES, Tables: []*weirv1.TableRef{{Name: "t"}}},
 	}

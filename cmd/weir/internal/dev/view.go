@@ -1,6 +1,7 @@
 package dev
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -64,9 +65,7 @@ func (d *demo) fetchStatus(ctx context.Context) (s viewState, err error) {
 	if err != nil {
 		return s, err
 	}
-	for _, one := range all {
-		s.dispatchers = append(s.dispatchers, d.row(one))
-	}
+	s.dispatchers = show.Rows(all, d.row)
 	for o, err := range d.api.Operators(ctx, &weirv1.ListOperatorsRequest{State: weirv1.OperatorState_OPERATOR_STATE_RUNNING}) {
 		if err != nil {
 			return s, err
@@ -80,9 +79,7 @@ func (d *demo) fetchStatus(ctx context.Context) (s viewState, err error) {
 		s.barriers = append(s.barriers, show.BarrierRow(b))
 	}
 	nodes, err := d.api.Nodes(ctx, nil)
-	for _, n := range nodes {
-		s.nodes = append(s.nodes, show.NodeRow(n))
-	}
+	s.nodes = show.Rows(nodes, show.NodeRow)
 	return s, err
 }
 
@@ -175,10 +172,7 @@ func (s *viewState) barrierSummary() string {
 	words := make([]string, 0, len(s.barriers))
 	for i := range s.barriers {
 		b := &s.barriers[i]
-		text := b.Statement
-		if text == "" {
-			text = "sync point"
-		}
+		text := cmp.Or(b.Statement, "sync point")
 		switch b.Status {
 		case "collecting":
 			text += fmt.Sprintf(": %d of %d have reached it", b.Members-b.Behind, b.Members)

@@ -28,7 +28,8 @@ func (f *fleet) watch(ctx context.Context, p *client.Client, logf func(format st
 	reported := map[string]int{}
 	for clock.Sleep(ctx, clock.SystemTimers{}, watchPeriod) == nil {
 		for _, c := range f.children {
-			if pid := c.pid(); pid != 0 && !c.running() && !c.exitExpected() && reported[c.name] != pid {
+			pid := c.pid()
+			if _, exited := c.unexpectedExit(); exited && reported[c.name] != pid {
 				reported[c.name] = pid
 				logf("%s %s (pid %d) exited unexpectedly: %s; see %s", c.role, c.name, pid, c.exitStatus(), c.log)
 			}

@@ -67,13 +67,14 @@ func BarrierRow(b *weirv1.Barrier) Barrier {
 	row := Barrier{
 		Changefeed: b.GetChangefeed(), Run: b.GetRun(), At: Position(b.GetAt()), Schema: b.GetSpec().GetSchema(),
 		Influence: Word(b.GetSpec().GetInfluence().String(), "INFLUENCE_"), Statement: b.GetSpec().GetStatement(),
-		Tables: refs(b.GetSpec().GetTables()), Drop: refs(b.GetSpec().GetDrop()), Add: []string{}, Rename: []string{},
+		Tables: Rows(b.GetSpec().GetTables(), refName), Drop: Rows(b.GetSpec().GetDrop(), refName), Add: []string{}, Rename: []string{},
 		Status: hyphens(Word(b.GetStatus().String(), "BARRIER_STATUS_")), Result: Word(b.GetResult().String(), "BARRIER_RESULT_"),
 		Permission: b.GetPermission(), Writer: b.GetWriter(), WriterEpoch: Token(b.GetWriterEpoch()), WriterNode: b.GetWriterNode(),
 		OpenedAt: b.GetOpenedAt(), GrantedAt: b.GetGrantedAt(), WrittenAt: b.GetWrittenAt(), EndedAt: b.GetEndedAt(),
 		OpenedMS: b.GetOpenedMs(), OpenedBy: b.GetOpenedBy(), DeadlineMS: b.GetDeadlineMs(), StuckAt: b.GetStuckAt(),
 		Notes: b.GetNotes(), Members: b.GetMembers(), Behind: b.GetBehind(), Unpassed: b.GetUnpassed(),
 		WaitsFor: b.GetWaitsFor(), MissingMore: b.GetMissingMore(), Record: barrierRecordRow(b.GetRecord(), Token),
+		Missing: Rows(b.GetMissing(), missingRow),
 	}
 	switch {
 	case b.GetUnknown():
@@ -85,11 +86,7 @@ func BarrierRow(b *weirv1.Barrier) Barrier {
 		row.Add = append(row.Add, Table(t.GetSchema(), t.GetName()))
 	}
 	for _, r := range b.GetSpec().GetRename() {
-		row.Rename = append(row.Rename,
-			Table(r.GetFrom().GetSchema(), r.GetFrom().GetName())+" to "+Table(r.GetTo().GetSchema(), r.GetTo().GetName()))
-	}
-	for _, m := range b.GetMissing() {
-		row.Missing = append(row.Missing, missingRow(m))
+		row.Rename = append(row.Rename, refName(r.GetFrom())+" to "+refName(r.GetTo()))
 	}
 	return row
 }
@@ -103,14 +100,6 @@ func missingRow(m *weirv1.BarrierMissing) Missing {
 		row.Table = TriggerTable
 	}
 	return row
-}
-
-func refs(in []*weirv1.TableRef) []string {
-	out := make([]string, 0, len(in))
-	for _, t := range in {
-		out = append(out, Table(t.GetSchema(), t.GetName()))
-	}
-	return out
 }
 
 func hyphens(word string) string { return strings.ReplaceAll(word, "_", "-") }
@@ -263,3 +252,5 @@ func (s *State) Pairs() [][2]string {
 	}
 	return pairs
 }
+
+func refName(t *weirv1.TableRef) string { return Table(t.GetSchema(), t.GetName()) }

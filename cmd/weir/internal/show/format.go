@@ -1,6 +1,7 @@
 package show
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -32,9 +33,6 @@ func ToPosition(p *weirv1.Position) fsm.Position {
 	}
 	return at
 }
-
-// FromPosition is [position.Encode].
-func FromPosition(p fsm.Position) *weirv1.Position { return position.Encode(p) }
 
 // Keys formats a span as the half-open range of its keys.
 func Keys(s *weirv1.Span) string {
@@ -103,12 +101,7 @@ func Ago(ms int64) string {
 }
 
 // Dash replaces empty text with "-", so that no table cell is empty.
-func Dash(text string) string {
-	if text == "" {
-		return "-"
-	}
-	return text
-}
+func Dash(text string) string { return cmp.Or(text, "-") }
 
 // Entry formats a log index, or returns "" for zero.
 func Entry(index uint64) string {
@@ -116,4 +109,18 @@ func Entry(index uint64) string {
 		return ""
 	}
 	return "entry " + strconv.FormatUint(index, 10)
+}
+
+// Rows converts a list. The result is never nil, so that JSON shows an empty list as [].
+func Rows[In, Row any](all []In, convert func(In) Row) []Row {
+	rows := make([]Row, len(all))
+	for i, one := range all {
+		rows[i] = convert(one)
+	}
+	return rows
+}
+
+// timestamp formats a time to the second, or returns "" for zero.
+func timestamp(unixMS int64) string {
+	return textIf(unixMS != 0, time.UnixMilli(unixMS).UTC().Format(time.RFC3339))
 }

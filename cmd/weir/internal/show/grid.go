@@ -58,9 +58,5 @@ func (g *Grid) Print(w io.Writer, none string) error {
 
 // printable escapes cells before they are measured, so that columns stay aligned.
 func printable(cells []string) []string {
-	row := make([]string, len(cells))
-	for i, c := range cells {
-		row[i] = Dash(terminal.Escape(c))
-	}
-	return row
+	return Rows(cells, func(cell string) string { return Dash(terminal.Escape(cell)) })
 }

@@ -144,7 +144,8 @@ func GroupRow(g *weirv1.Group) Group {
 		ID: g.GetId(), Name: g.GetName(), Status: Word(g.GetStatus().String(), "GROUP_STATUS_"), Count: g.GetCount(),
 		Require: g.GetPlacement().GetRequire(), SpreadBy: g.GetPlacement().GetSpreadBy(), CreatedAt: g.GetCreatedAt(),
 		Shards: g.GetShards(), Running: g.GetRunning(), Parked: g.GetParked(), Workers: g.GetWorkers(), Health: g.GetHealth(),
-		MaxShardsPerWorker: g.GetMaxShardsPerWorker(), Concerns: []Concern{}, Resized: g.GetResized(), ResizeLeft: g.GetResizeLeft(),
+		MaxShardsPerWorker: g.GetMaxShardsPerWorker(), Resized: g.GetResized(), ResizeLeft: g.GetResizeLeft(),
+		Concerns: Rows(g.GetConcerns(), ConcernRow), HighestLags: Rows(g.GetHighestLags(), groupLagRow),
 		Protected: g.GetProtected(), HasAction: g.GetHasAction(), WatchedBy: g.GetWatchedBy(), Unwatched: g.GetUnwatched(),
 		HasCheckpointAction: g.GetHasCheckpointAction(), CheckpointEveryMS: g.GetCheckpointEveryMs(),
 		Barrier: GroupBarrierRow(g.GetBarrier()), Watermark: g.GetWatermark(), WatermarkHolder: WatermarkHolderRow(g.GetWatermarkHolder()),
@@ -156,17 +157,11 @@ func GroupRow(g *weirv1.Group) Group {
 	for _, s := range g.GetFailingShards() {
 		row.FailingShards = append(row.FailingShards, FailingShard{Shard: s.GetShard(), Reason: s.GetReason()})
 	}
-	for _, lag := range g.GetHighestLags() {
-		row.HighestLags = append(row.HighestLags, groupLagRow(lag))
-	}
 	if lag := g.GetLag(); lag != nil {
 		row.Lag = new(groupLagRow(lag))
 	}
 	if a := g.GetAutoResize(); a != nil {
 		row.AutoResize = &AutoResize{Min: a.GetMinCount(), Max: a.GetMaxCount(), SplitLoad: a.GetSplitLoad(), MergeLoad: a.GetMergeLoad()}
-	}
-	for _, c := range g.GetConcerns() {
-		row.Concerns = append(row.Concerns, ConcernRow(c))
 	}
 	return row
 }

@@ -60,17 +60,12 @@ func (c *Changefeed) setHealth(h *weirv1.ChangefeedHealth) {
 	c.HealthDetail = h.GetDetail()
 	c.HealthSince = time.UnixMilli(h.GetSinceUnixMs()).UTC().Format(time.RFC3339)
 	c.LagMS, c.Lagging = h.GetLagMs(), h.GetLagging()
-	for _, concern := range h.GetConcerns() {
-		c.Concerns = append(c.Concerns, ConcernRow(concern))
-	}
-	if h.RowsPerSecond != nil {
-		c.RowsPerSecond = new(h.GetRowsPerSecond())
-	}
+	c.Concerns, c.RowsPerSecond = Rows(h.GetConcerns(), ConcernRow), h.RowsPerSecond
 	c.SourceStatus = sourceStatus(h.GetSource())
 	c.SkippedCount, c.CopyCount = h.GetSkippedCount(), h.GetCopyCount()
 	for _, t := range h.GetSkippedTables() {
 		c.SkippedTables = append(c.SkippedTables, SkippedTable{
-			Table: Table(t.GetTable().GetSchema(), t.GetTable().GetName()), Reason: t.GetReason(), Detail: t.GetDetail(),
+			Table: refName(t.GetTable()), Reason: t.GetReason(), Detail: t.GetDetail(),
 		})
 	}
 	for _, n := range h.GetSuspectNodes() {
@@ -80,8 +75,8 @@ func (c *Changefeed) setHealth(h *weirv1.ChangefeedHealth) {
 	}
 	for _, t := range h.GetCopies() {
 		c.Copies = append(c.Copies, Copy{
-			Table: Table(t.GetTable().GetSchema(), t.GetTable().GetName()), Rows: t.GetRows(), Total: t.GetTotal(), ETAMS: t.GetEtaMs(),
-			StaleSince: textIf(t.GetStaleSinceUnixMs() != 0, time.UnixMilli(t.GetStaleSinceUnixMs()).UTC().Format(time.RFC3339)),
+			Table: refName(t.GetTable()), Rows: t.GetRows(), Total: t.GetTotal(), ETAMS: t.GetEtaMs(),
+			StaleSince: timestamp(t.GetStaleSinceUnixMs()),
 		})
 	}
 }

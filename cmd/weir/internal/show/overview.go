@@ -5,7 +5,6 @@ import (
 	"iter"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/weir-project/weir/api/weirv1"
 )
@@ -75,9 +74,9 @@ func ConcernRow(c *weirv1.Concern) Concern {
 	return Concern{
 		Summary: c.GetSummary(), Cause: c.GetCause(),
 		Severity: Word(c.GetSeverity().String(), "SEVERITY_"), Reason: c.GetReason(), Subject: c.GetSubject(), Detail: c.GetDetail(),
-		Since: textIf(c.GetSinceUnixMs() != 0, time.UnixMilli(c.GetSinceUnixMs()).UTC().Format(time.RFC3339)), Index: c.GetIndex(),
+		Since: timestamp(c.GetSinceUnixMs()), Index: c.GetIndex(),
 		NextStep: c.GetNextStep(), Command: c.GetCommand(), Statement: c.GetStatement(), Server: c.GetServer(), Node: c.GetNode(),
-		Changefeed: c.GetChangefeed(), Table: Table(c.GetTable().GetSchema(), c.GetTable().GetName()), Dispatcher: c.GetDispatcher(),
+		Changefeed: c.GetChangefeed(), Table: refName(c.GetTable()), Dispatcher: c.GetDispatcher(),
 		Operator: Token(c.GetOperator()), Barrier: textIf(c.GetBarrier() != nil, Position(c.GetBarrier())), Group: c.GetGroup(),
 	}
 }

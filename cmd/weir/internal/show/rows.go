@@ -1,6 +1,7 @@
 package show
 
 import (
+	"cmp"
 	"encoding/hex"
 	"fmt"
 
@@ -89,8 +90,7 @@ func ChangefeedRow(c *weirv1.Changefeed, counted bool) Changefeed {
 	}
 	row.setHealth(c.GetHealth())
 	if counted {
-		tables, dispatchers, absent, barriers := c.GetTables(), c.GetDispatchers(), c.GetAbsent(), c.GetBarriers()
-		row.Tables, row.Dispatchers, row.Absent, row.Barriers = &tables, &dispatchers, &absent, &barriers
+		row.Tables, row.Dispatchers, row.Absent, row.Barriers = new(c.GetTables()), new(c.GetDispatchers()), new(c.GetAbsent()), new(c.GetBarriers())
 		row.NewTables = NewTablesOf(c)
 	}
 	if h := c.GetHold(); h != nil {
@@ -102,6 +102,11 @@ func ChangefeedRow(c *weirv1.Changefeed, counted bool) Changefeed {
 		}
 	}
 	return row
+}
+
+// ListedChangefeeds converts the changefeeds of a list, which has no counts.
+func ListedChangefeeds(all []*weirv1.Changefeed) []Changefeed {
+	return Rows(all, func(c *weirv1.Changefeed) Changefeed { return ChangefeedRow(c, false) })
 }
 
 // Dispatcher is one span's replication and its placement.
@@ -291,26 +296,17 @@ type Operator struct {
 
 // OperatorRow converts an API operator.
 func OperatorRow(o *weirv1.Operator) Operator {
-	result := Word(o.GetResult().String(), "OPERATOR_RESULT_")
-	if result == "" {
-		result = "running"
-	}
-	row := Operator{
+	result := cmp.Or(Word(o.GetResult().String(), "OPERATOR_RESULT_"), "running")
+	return Operator{
 		ID: Token(o.GetId()), Kind: Word(o.GetKind().String(), "OPERATOR_KIND_"), Dispatcher: o.GetDispatcher(),
 		Changefeed: o.GetChangefeed(), Table: o.GetTable(), From: o.GetFrom(), FromIncarnation: Token(o.GetFromIncarnation()),
 		To: o.GetTo(), ToIncarnation: Token(o.GetToIncarnation()), Epoch: Token(o.GetEpoch()), Aborting: o.GetAborting(),
 		Drop: o.GetDrop(), By: o.GetBy(), Since: o.GetSince(), SinceMS: o.GetSinceMs(), Result: result, Reason: o.GetReason(),
 		Detail: o.GetDetail(), Ended: o.GetEnded(), EndedMS: o.GetEndedMs(), ReplacedBy: Token(o.GetReplacedBy()),
 		WaitsFor: o.GetWaitsFor(), DeadlineMS: o.GetDeadlineMs(), StuckAt: o.GetStuckAt(), Moved: o.GetMoved(), Shard: o.GetShard(),
-		Spans: []string{}, Targets: []string{}, Sources: append([]uint64{}, o.GetSources()...), Made: append([]uint64{}, o.GetMade()...),
+		Spans: Rows(o.GetSpans(), Keys), Targets: Rows(o.GetTargets(), (*weirv1.OperatorTarget).GetNode),
+		Sources: append([]uint64{}, o.GetSources()...), Made: append([]uint64{}, o.GetMade()...),
 	}
-	for _, s := range o.GetSpans() {
-		row.Spans = append(row.Spans, Keys(s))
-	}
-	for _, t := range o.GetTargets() {
-		row.Targets = append(row.Targets, t.GetNode())
-	}
-	return row
 }
 
 // Node is a worker and its newest incarnation.

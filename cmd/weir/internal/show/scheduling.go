@@ -122,10 +122,7 @@ func (p *Plan) Grid(replicates bool) *Grid {
 	}
 	g := NewGrid("ACTION", "DISPATCHER", "CHANGEFEED", "TABLE", "FROM", "TO", "WHY")
 	for _, s := range p.Steps {
-		ids := make([]string, len(s.Dispatchers))
-		for i, id := range s.Dispatchers {
-			ids[i] = strconv.FormatUint(id, 10)
-		}
+		ids := Rows(s.Dispatchers, func(id uint64) string { return strconv.FormatUint(id, 10) })
 		g.Add(s.Action, strings.Join(ids, ","), s.Changefeed, TableLabel(s.Table), s.From, s.To, s.Why)
 	}
 	return g

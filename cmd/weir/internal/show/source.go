@@ -2,7 +2,6 @@ package show
 
 import (
 	"fmt"
-	"time"
 
 	"github.com/weir-project/weir/api/weirv1"
 )
@@ -35,12 +34,7 @@ func sourceStatus(s *weirv1.SourceStatus) *SourceStatus {
 	}
 	out := &SourceStatus{
 		Stale: s.GetStale(), Slot: s.GetSlot(), WALStatus: s.GetWalStatus(), RetainedBytes: s.GetRetainedBytes(), Findings: []SourceFinding{},
-	}
-	if s.GetObservedUnixMs() != 0 {
-		out.ObservedAt = time.UnixMilli(s.GetObservedUnixMs()).UTC().Format(time.RFC3339)
-	}
-	if s.SafeWalBytes != nil {
-		out.SafeWALBytes = new(s.GetSafeWalBytes())
+		ObservedAt: timestamp(s.GetObservedUnixMs()), SafeWALBytes: s.SafeWalBytes,
 	}
 	for _, f := range s.GetFindings() {
 		out.Findings = append(out.Findings, SourceFinding{

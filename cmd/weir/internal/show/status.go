@@ -50,22 +50,13 @@ const reasonNoQuorum = "SERVER_FENCED"
 
 // StatusOf builds the summary. Changefeeds and groups that are not healthy come first.
 func StatusOf(in *StatusInput) *Status {
-	s := &Status{Cluster: ClusterRow(in.Cluster), Concerns: []Concern{}, Changefeeds: []Changefeed{}, Groups: []Group{}, Agents: []Node{}}
+	s := &Status{
+		Cluster: ClusterRow(in.Cluster), Concerns: Rows(in.Concerns.GetConcerns(), ConcernRow), Changefeeds: ListedChangefeeds(in.Changefeeds),
+		Groups: Rows(in.Groups, GroupRow), Agents: Rows(in.Agents, NodeRow),
+	}
 	s.Stale, s.CallerGroups = s.Cluster.Stale, in.Cluster.GetCallerGroups()
 	s.leaderless = s.Stale && !slices.ContainsFunc(s.Cluster.Members, func(m Member) bool { return m.InContact })
-	for _, c := range in.Concerns.GetConcerns() {
-		s.Concerns = append(s.Concerns, ConcernRow(c))
-	}
 	unlisted := max(int(in.Concerns.GetTotal())-len(s.Concerns), 0)
-	for _, c := range in.Changefeeds {
-		s.Changefeeds = append(s.Changefeeds, ChangefeedRow(c, false))
-	}
-	for _, g := range in.Groups {
-		s.Groups = append(s.Groups, GroupRow(g))
-	}
-	for _, n := range in.Agents {
-		s.Agents = append(s.Agents, NodeRow(n))
-	}
 	for _, q := range in.Cluster.GetTeamQuotas() {
 		s.TeamQuotas = append(s.TeamQuotas, TeamQuota{Groups: q.GetGroups(), UsedShards: q.GetUsedShards(), MaxShards: q.GetMaxShards()})
 	}

@@ -32,10 +32,7 @@ func TableRow(t *weirv1.Table) TableOf {
 		ID: t.GetId(), Changefeed: t.GetChangefeed(), Table: Table(t.GetSchema(), t.GetName()), Dropping: t.GetDropping(),
 		CreatedAt: t.GetCreatedAt(), Dispatchers: t.GetDispatchers(),
 		State: cmp.Or(s.GetState(), textIf(t.GetDropping(), "dropping"), "unknown"), Reason: s.GetReason(), Cause: s.GetCause(),
-		LagMS: s.GetLagMs(), Nodes: append([]string{}, s.GetNodes()...),
-	}
-	if s.RowsPerSecond != nil {
-		row.RowsPerSecond = new(s.GetRowsPerSecond())
+		LagMS: s.GetLagMs(), Nodes: append([]string{}, s.GetNodes()...), RowsPerSecond: s.RowsPerSecond,
 	}
 	if row.State == "copying" {
 		row.Copy = &Copy{Table: row.Table, Rows: s.GetCopiedRows(), Total: s.GetCopyTotal(), ETAMS: s.GetCopyEtaMs()}

@@ -29,8 +29,8 @@ func (x *Call) WatchBlockers(ctx context.Context, req *weirv1.CreateChangefeedRe
 			if blockers, err := x.blockers(ctx, source); err == nil {
 				waitsFor = Abbreviate(blockers, "; ")
 			}
-			if waitsFor != "" && round%5 == 0 && !x.AsJSON() {
-				x.Note("weir: the replication slot waits for open transactions at the source: %s", waitsFor)
+			if waitsFor != "" && round%5 == 0 {
+				x.Remark("weir: the replication slot waits for open transactions at the source: %s", waitsFor)
 			}
 		}
 		last <- waitsFor

@@ -45,9 +45,7 @@ func (x *Call) Check(ctx context.Context, api *client.Client, req proto.Message)
 func (x *Call) printDryRun(r *weirv1.DryRunResponse) error {
 	v := show.VerdictRow(r.GetVerdict(), FactValue)
 	if !v.Accepted {
-		if !x.AsJSON() {
-			x.Note("weir: on the state at entry %d this would be rejected; nothing was changed", r.GetAtIndex())
-		}
+		x.Remark("weir: on the state at entry %d this would be rejected; nothing was changed", r.GetAtIndex())
 		return verdictError(r.GetVerdict())
 	}
 	if x.AsJSON() {

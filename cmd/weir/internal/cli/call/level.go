@@ -7,7 +7,6 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // requireSupportedCluster rejects a change to a cluster below [fsm.MinLevel]. Only a server of an earlier release responds at such a level.
@@ -17,11 +16,9 @@ func requireSupportedCluster(ctx context.Context, api *client.Client) error {
 	if err != nil || status.GetLevel() >= fsm.MinLevel {
 		return err
 	}
-	return &client.Error{
-		Class: client.Rejected, Reason: fsm.FeatureLevel.String(),
-		Explanation: advice.Sayf("the cluster is at feature level %d, and this version changes only clusters from level %d on", status.GetLevel(), fsm.MinLevel).
-			Next("upgrade every server, or run: weir cluster upgrade"),
-	}
+	return CommandError(client.Rejected, fsm.FeatureLevel.String(),
+		"the cluster is at feature level %d, and this version changes only clusters from level %d on", status.GetLevel(), fsm.MinLevel).
+		Next("upgrade every server, or run: weir cluster upgrade")
 }
 
 // RejectPartialUpgrade rejects an upgrade that stopped at a level below the one that some server supports. A leader of an
@@ -42,12 +39,10 @@ func RejectPartialUpgrade(ctx context.Context, api *client.Client, reached uint3
 	}
 	for _, m := range s.GetMembers() {
 		if m.GetVoter() && m.GetHighestLevel() > reached {
-			return &client.Error{
-				Class: client.Rejected, Reason: fsm.FeatureLevel.String(),
-				Explanation: advice.Sayf("the cluster is at feature level %d, the highest that its leader supports, and server %s supports level %d",
-					reached, m.GetId(), m.GetHighestLevel()).
-					Next("upgrade every server first"),
-			}
+			return CommandError(client.Rejected, fsm.FeatureLevel.String(),
+				"the cluster is at feature level %d, the highest that its leader supports, and server %s supports level %d",
+				reached, m.GetId(), m.GetHighestLevel()).
+				Next("upgrade every server first")
 		}
 	}
 	return nil

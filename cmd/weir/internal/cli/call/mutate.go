@@ -5,20 +5,53 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 )
 
-// sendFunc sends a mutation over conn and prints the response.
-type sendFunc func(ctx context.Context, conn grpc.ClientConnInterface) error
+// sendFunc sends a mutation and prints the response.
+type sendFunc func(ctx context.Context) error
 
-// Mutate sends a request through do or, with --dry-run, prints the verdict that it would get.
+// Invoke implements [grpc.ClientConnInterface], so that a command can name a method for [Call.Send] before it has connected.
+func (x *Call) Invoke(ctx context.Context, method string, args, reply any, options ...grpc.CallOption) error {
+	return x.API.Invoke(ctx, method, args, reply, options...)
+}
+
+// NewStream implements [grpc.ClientConnInterface].
+func (x *Call) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, options ...grpc.CallOption) (grpc.ClientStream, error) {
+	return x.API.NewStream(ctx, desc, method, options...)
+}
+
+// Send is [Call.Mutate] for a command that makes one call, and passes a successful response to done.
+func (x *Call) Send[Req proto.Message, Resp any](
+	m Mutation, method func(context.Context, Req, ...grpc.CallOption) (Resp, error), req Req, done func(context.Context, Resp) error,
+) error {
+	return x.Mutate(m, req, func(ctx context.Context) error {
+		resp, err := method(ctx, req)
+		if err != nil {
+			return err
+		}
+		return done(ctx, resp)
+	})
+}
+
+// Mutate sends a request through do or, with --dry-run, prints the verdict that it would get. A request without a header gets
+// that of [Call.Header]. A command that reads from the cluster to build its request calls Header itself, before those reads.
 func (x *Call) Mutate(m Mutation, req proto.Message, do sendFunc) error {
+	message := req.ProtoReflect()
+	if field := message.Descriptor().Fields().ByName("header"); !message.Has(field) {
+		header, err := x.Header(m)
+		if err != nil {
+			return err
+		}
+		message.Set(field, protoreflect.ValueOfMessage(header.ProtoReflect()))
+	}
 	return x.WithClient(func(ctx context.Context, api *client.Client) error { return x.MutateWith(ctx, api, m, req, do) })
 }
 
-// MutatePlanned is mutate for a request that has to be planned at its source or sink. The cluster does that if it can.
+// MutatePlanned is Mutate for a request that has its header, and must be planned at its source or sink. The cluster does that if it can.
 func (x *Call) MutatePlanned(m Mutation, req proto.Message, do sendFunc) error {
 	return x.WithClient(func(ctx context.Context, api *client.Client) error {
 		if x.Sent.Repeated() {
@@ -71,7 +104,7 @@ func (x *Call) MutateWith(ctx context.Context, api *client.Client, m Mutation, r
 		}
 		return x.Confirmed(ctx, m.Yes, req, func(ctx context.Context) error {
 			x.Sent.built = true
-			return do(ctx, api)
+			return do(ctx)
 		})
 	}
 	dry, err := dryRun(req)

@@ -1,6 +1,7 @@
 package call
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 	"slices"
@@ -21,9 +22,7 @@ func (x *Call) WhileWorking(step string) (stop func()) {
 			case <-done:
 				return
 			case <-ticker.C:
-				if !x.AsJSON() {
-					x.Note("weir: %s (%s)", step, time.Since(began).Round(time.Second))
-				}
+				x.Remark("weir: %s (%s)", step, time.Since(began).Round(time.Second))
 			}
 		}
 	}()
@@ -96,14 +95,6 @@ func (x *Call) Progress(printed *string, text string) {
 	*printed = text
 }
 
-// OrElse returns text unless that is empty.
-func OrElse(text, other string) string {
-	if text == "" {
-		return other
-	}
-	return text
-}
-
 // PrintLines prints the lines, or the text none if there are none.
 func (x *Call) PrintLines(lines []string, none string) error {
 	if len(lines) == 0 {
@@ -116,3 +107,35 @@ func (x *Call) PrintLines(lines []string, none string) error {
 	}
 	return nil
 }
+
+// Remark is [Call.Note] for a hint or a progress report, which JSON output omits.
+func (x *Call) Remark(format string, args ...any) {
+	if !x.AsJSON() {
+		x.Note(format, args...)
+	}
+}
+
+// JSONOrLine prints the document as JSON, or else the formatted line.
+func (x *Call) JSONOrLine(document any, format string, args ...any) error {
+	if x.AsJSON() {
+		return x.JSON(document)
+	}
+	return x.PrintLine(format, args...)
+}
+
+// JSONOrTable prints the document as JSON, or else the grid.
+func (x *Call) JSONOrTable(document any, g *show.Grid, none string) error {
+	if x.AsJSON() {
+		return x.JSON(document)
+	}
+	return x.Table(g, none)
+}
+
+// PrintList is [Call.JSONOrTable] for rows that --limit may have truncated. key names them in the document.
+func (x *Call) PrintList[Row any](key string, rows []Row, more bool, g *show.Grid, none string) error {
+	defer x.LimitNote(more && !x.AsJSON(), len(rows))
+	return x.JSONOrTable(map[string]any{key: rows, "more": more}, g, none)
+}
+
+// TableBelow prints an empty line and then a grid.
+func (x *Call) TableBelow(g *show.Grid) error { return cmp.Or(x.PrintLine(""), x.Table(g, "")) }

@@ -35,6 +35,11 @@ func (p *ProblemRow) lines(prefix string) []string {
 	return errorLines(prefix+p.Severity+": "+p.Reason+": "+p.Detail, m.Cause, m.NextStep)
 }
 
+// Warning returns a problem that the command has found itself, and that does not fail it.
+func Warning(reason, detail, remedy string) *weirv1.Problem {
+	return &weirv1.Problem{Reason: reason, Severity: weirv1.ProblemSeverity_PROBLEM_SEVERITY_WARNING, Detail: detail, Remedy: remedy}
+}
+
 // IsError reports whether a problem is more than a warning.
 func IsError(p *weirv1.Problem) bool {
 	return p.GetSeverity() == weirv1.ProblemSeverity_PROBLEM_SEVERITY_ERROR

@@ -1,10 +1,6 @@
 package call
 
-import (
-	"cmp"
-
-	"github.com/weir-project/weir/cmd/weir/internal/show"
-)
+import "github.com/weir-project/weir/cmd/weir/internal/show"
 
 // PrintRecord lists the reports that a barrier has counted, and says where that list ends. The record may be nil.
 func (x *Call) PrintRecord(record *show.BarrierRecord, ofGroup bool) error {
@@ -17,5 +13,5 @@ func (x *Call) PrintRecord(record *show.BarrierRecord, ofGroup bool) error {
 	if len(record.Reports) == 0 {
 		return nil
 	}
-	return cmp.Or(x.PrintLine(""), x.Table(record.Grid(ofGroup), ""))
+	return x.TableBelow(record.Grid(ofGroup))
 }

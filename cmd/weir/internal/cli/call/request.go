@@ -13,7 +13,6 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // request is the identity of a mutating command.
@@ -166,10 +165,7 @@ func (r *request) explain(ctx context.Context, api *client.Client, id string) (*
 
 // Reused returns the error for a request id that another command has used.
 func (r *request) Reused() error {
-	return &client.Error{
-		Class: client.Rejected, Reason: reasonReused,
-		Explanation: advice.Sayf("request id %s was used for a different command", r.ID).Next("use a new id"),
-	}
+	return CommandError(client.Rejected, reasonReused, "request id %s was used for a different command", r.ID).Next("use a new id")
 }
 
 // buildFailed handles an error that a mutating command met before it had a request, which the state machine therefore

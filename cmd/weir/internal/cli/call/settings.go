@@ -1,6 +1,7 @@
 package call
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -252,7 +253,7 @@ func (x *Call) PrintSettings() error {
 		if err := PrintJSON(&text, value, ""); err != nil { // JSON is valid YAML
 			return err
 		}
-		origin := OrElse(x.Config.settings[f.Name].origin, "--"+f.Name)
+		origin := cmp.Or(x.Config.settings[f.Name].origin, "--"+f.Name)
 		if err := x.PrintLine("%s: %s # %s", f.Name, strings.TrimSpace(text.String()), origin); err != nil {
 			return err
 		}

@@ -47,10 +47,7 @@ func (x *Call) ParkingWarnings(group string) (warnings []*weirv1.Problem) {
 	found, _ := x.API.Group(ctx, group, nil) // the shards are parked in any case
 	for _, c := range found.GetConcerns() {
 		if reason := c.GetReason(); reason == grouphealth.ReasonBarrierBlocked || reason == grouphealth.ReasonWatermarkHeld {
-			warnings = append(warnings, &weirv1.Problem{
-				Reason: reason, Severity: weirv1.ProblemSeverity_PROBLEM_SEVERITY_WARNING, Detail: c.GetDetail(),
-				Remedy: "resume the parked shards as soon as they can run",
-			})
+			warnings = append(warnings, Warning(reason, c.GetDetail(), "resume the parked shards as soon as they can run"))
 		}
 	}
 	return warnings
@@ -97,10 +94,7 @@ func mayContinue(who string, failsafeMS uint32) []*weirv1.Problem {
 }
 
 func continuing(detail string) *weirv1.Problem {
-	return &weirv1.Problem{
-		Reason: grouphealth.ReasonWorkerMayContinue, Severity: weirv1.ProblemSeverity_PROBLEM_SEVERITY_WARNING, Detail: detail,
-		Remedy: "if the work must stop sooner, stop those processes",
-	}
+	return Warning(grouphealth.ReasonWorkerMayContinue, detail, "if the work must stop sooner, stop those processes")
 }
 
 // awaitHeartbeats waits until each worker that could continue has been heard again. One that was cut off a moment ago still looks alive.

@@ -6,14 +6,13 @@ import (
 	"fmt"
 	"math"
 
-	"google.golang.org/grpc"
-
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
 	"github.com/weir-project/weir/cmd/weir/internal/cli/cluster"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/base/position"
 )
 
 // BarrierGroup has the subcommands of weir barrier.
@@ -44,18 +43,13 @@ func (c *barrierList) Run(x *call.Call) error {
 		if err != nil {
 			return err
 		}
-		rows := make([]show.Barrier, 0, len(all))
+		rows := show.Rows(all, show.BarrierRow)
 		g := show.NewGrid("CHANGEFEED", "RUN", "AT", "AFFECTS", "STATE", "WAITS FOR", "OPENED AT")
-		for _, b := range all {
-			row := show.BarrierRow(b)
-			rows = append(rows, row)
+		for i := range rows {
+			row := &rows[i]
 			g.Add(row.Changefeed, call.Number(row.Run), row.At, row.Concerns(), row.State(), row.WaitsFor, show.Entry(row.OpenedAt))
 		}
-		if x.AsJSON() {
-			return x.JSON(map[string]any{"barriers": rows, "more": more})
-		}
-		defer x.LimitNote(more, len(rows))
-		return x.Table(g, none)
+		return x.PrintList("barriers", rows, more, g, none)
 	})
 }
 
@@ -74,7 +68,7 @@ func (n *barrierName) at() (*weirv1.Position, error) {
 	if at.Stage != fsm.StageDDL && at.Stage != fsm.StageSyncPoint {
 		return nil, call.Usage("%s is not a barrier position", n.Position).Next("use TS/ddl, or TS for a sync point")
 	}
-	return show.FromPosition(at), nil
+	return position.Encode(at), nil
 }
 
 type barrierGet struct {
@@ -128,16 +122,12 @@ func barrierFacts(b *show.Barrier) [][2]string {
 			pairs = append(pairs, [2]string{list.name, t})
 		}
 	}
-	for _, p := range [][2]string{
+	pairs = append(pairs, call.PresentFacts([][2]string{
 		{"last report", b.LastWord},
 		{"written at", show.Entry(b.WrittenAt)},
 		{"ended at", show.Entry(b.EndedAt)},
 		{"notes", b.Notes},
-	} {
-		if p[1] != "" {
-			pairs = append(pairs, p)
-		}
-	}
+	}...)...)
 	if b.Members != 0 {
 		pairs = append(pairs, [2]string{
 			"dispatchers", fmt.Sprintf("%d, of which %d have not reached it and %d have not passed it", b.Members, b.Behind, b.Unpassed),
@@ -216,8 +206,8 @@ func (c *barrierDecide) Run(x *call.Call) error {
 		if err := c.readPermission(ctx, x, req); err != nil {
 			return err
 		}
-		return x.MutateWith(ctx, api, c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
-			r, err := weirv1.NewBarriersClient(conn).DecideBarrier(ctx, req)
+		return x.MutateWith(ctx, api, c.Mutation, req, func(ctx context.Context) error {
+			r, err := weirv1.NewBarriersClient(x.API).DecideBarrier(ctx, req)
 			if err != nil {
 				return err
 			}

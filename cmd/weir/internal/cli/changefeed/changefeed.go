@@ -6,13 +6,11 @@ import (
 	"slices"
 	"strings"
 
-	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
 	"github.com/weir-project/weir/cmd/weir/internal/cli/cluster"
-	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/dispatcher/changefeed/feeduri"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/base/position"
@@ -122,9 +120,9 @@ func (c *changefeedCreate) Run(x *call.Call) error {
 	if err != nil {
 		return err
 	}
-	err = x.MutatePlanned(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+	err = x.MutatePlanned(c.Mutation, req, func(ctx context.Context) error {
 		explain := x.WatchBlockers(ctx, req)
-		r, err := weirv1.NewChangefeedsClient(conn).CreateChangefeed(ctx, req)
+		r, err := weirv1.NewChangefeedsClient(x.API).CreateChangefeed(ctx, req)
 		err = explain(err)
 		if err != nil {
 			return err
@@ -156,16 +154,8 @@ type changefeedPause struct {
 
 // Run pauses a changefeed.
 func (c *changefeedPause) Run(x *call.Call) error {
-	header, err := x.Header(c.Mutation)
-	if err != nil {
-		return err
-	}
-	req := &weirv1.PauseChangefeedRequest{Header: header, Name: c.Name}
-	return x.Mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
-		r, err := weirv1.NewChangefeedsClient(conn).PauseChangefeed(ctx, req)
-		if err != nil {
-			return err
-		}
+	req := &weirv1.PauseChangefeedRequest{Name: c.Name}
+	return x.Send(c.Mutation, weirv1.NewChangefeedsClient(x).PauseChangefeed, req, func(_ context.Context, r *weirv1.PauseChangefeedResponse) error {
 		return x.PrintDone(r.GetHeader(), call.Done{Changefeed: c.Name},
 			"changefeed %s is paused; its dispatchers stop as these operators end: weir operator list --changefeed %s", c.Name, shellword.Quote(c.Name))
 	})
@@ -225,8 +215,8 @@ func (c *changefeedUpdate) update(x *call.Call) error {
 	if err != nil {
 		return err
 	}
-	send := func(ctx context.Context, conn grpc.ClientConnInterface) error {
-		r, err := weirv1.NewChangefeedsClient(conn).UpdateChangefeed(ctx, req)
+	send := func(ctx context.Context) error {
+		r, err := weirv1.NewChangefeedsClient(x.API).UpdateChangefeed(ctx, req)
 		if err == nil {
 			err = sendSettings(ctx, x, req.GetHeader(), c.Name, c.settings(c.Name))
 		}
@@ -251,16 +241,8 @@ type changefeedMigrate struct {
 
 // Run switches a changefeed to pgoutput.
 func (c *changefeedMigrate) Run(x *call.Call) error {
-	header, err := x.Header(c.Mutation)
-	if err != nil {
-		return err
-	}
-	req := &weirv1.MigrateChangefeedRequest{Header: header, Name: c.Name}
-	return x.Mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
-		r, err := weirv1.NewChangefeedsClient(conn).MigrateChangefeed(ctx, req)
-		if err != nil {
-			return err
-		}
+	req := &weirv1.MigrateChangefeedRequest{Name: c.Name}
+	return x.Send(c.Mutation, weirv1.NewChangefeedsClient(x).MigrateChangefeed, req, func(_ context.Context, r *weirv1.MigrateChangefeedResponse) error {
 		return x.PrintDone(r.GetHeader(), call.Done{Changefeed: c.Name},
 			"changefeed %s is migrated to pgoutput; resume it with: weir changefeed resume %s", c.Name, shellword.Quote(c.Name))
 	})
@@ -292,10 +274,10 @@ func (c *changefeedResume) Run(x *call.Call) error {
 		if err != nil {
 			return err
 		}
-		req.From, mutate = show.FromPosition(from), x.MutatePlanned
+		req.From, mutate = position.Encode(from), x.MutatePlanned
 	}
-	return mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
-		r, err := weirv1.NewChangefeedsClient(conn).ResumeChangefeed(ctx, req)
+	return mutate(c.Mutation, req, func(ctx context.Context) error {
+		r, err := weirv1.NewChangefeedsClient(x.API).ResumeChangefeed(ctx, req)
 		if err != nil {
 			return err
 		}

@@ -10,7 +10,6 @@ import (
 	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
 	"github.com/weir-project/weir/cmd/weir/internal/localplan"
 	"github.com/weir-project/weir/dispatcher/agent/tasks"
-	"github.com/weir-project/weir/internal/base/advice"
 )
 
 type changefeedCheck struct {
@@ -36,11 +35,9 @@ func (c *changefeedCheck) Run(x *call.Call) error {
 		if err := x.PrintProblems(problems, len(errs)); err != nil || len(errs) == 0 {
 			return err
 		}
-		return &client.Error{
-			Class: client.Rejected, Reason: errs[0].GetReason(),
-			Explanation: advice.Sayf("the check found %s and %s", call.Count(len(errs), "error"), call.Count(len(problems)-len(errs), "warning")).
-				Next("fix each error as listed, and check again"),
-		}
+		return call.CommandError(client.Rejected, errs[0].GetReason(), "the check found %s and %s",
+			call.Count(len(errs), "error"), call.Count(len(problems)-len(errs), "warning")).
+			Next("fix each error as listed, and check again")
 	})
 }
 

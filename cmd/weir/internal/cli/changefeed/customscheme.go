@@ -102,8 +102,8 @@ func (f *CustomSinkFlags) describeSink(x *call.Call, req *weirv1.CreateChangefee
 	builtIn, ms := feeduri.BuiltInSink(req.GetSink()), f.SinkMaxWrite.Milliseconds()
 	switch {
 	case f.SinkMaxWrite == 0:
-		if !builtIn && !x.AsJSON() {
-			x.Note("weir: assuming that the sink checks fencing tokens; a sink that does not needs --sink-max-write")
+		if !builtIn {
+			x.Remark("weir: assuming that the sink checks fencing tokens; a sink that does not needs --sink-max-write")
 		}
 	case builtIn:
 		return call.Usage("--sink-max-write applies only to a custom sink, because the built-in ones check tokens").Next("omit it")

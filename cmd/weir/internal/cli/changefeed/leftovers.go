@@ -11,7 +11,6 @@ import (
 	"github.com/weir-project/weir/dispatcher/agent/tasks"
 	"github.com/weir-project/weir/dispatcher/changefeed/feeduri"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/base/advice"
 	"github.com/weir-project/weir/internal/base/shellword"
 )
 
@@ -23,17 +22,11 @@ func cleanCommand(changefeed, sink string) string {
 func (c *changefeedRemove) clean(ctx context.Context, x *call.Call, h *weirv1.ResponseHeader, feed *weirv1.Changefeed, sink string) error {
 	switch {
 	case sink == "":
-		return &client.Error{
-			Class: client.Rejected, Reason: fsm.UnknownChangefeed.String(),
-			Explanation: advice.Sayf("changefeed %s no longer exists, so its sink is unknown", c.Name).
-				Next("name it with --sink URI"),
-		}
+		return call.CommandError(client.Rejected, fsm.UnknownChangefeed.String(), "changefeed %s no longer exists, so its sink is unknown", c.Name).
+			Next("name it with --sink URI")
 	case feed != nil && awaitCleanup(ctx, x.API, feed) != nil:
-		return &client.Error{
-			Class: client.Fault, Reason: "STILL_RUNNING",
-			Explanation: advice.Sayf("changefeed %s is still being removed", c.Name).
-				Next("once it is gone, run: %s", cleanCommand(c.Name, sink)),
-		}
+		return call.CommandError(client.Fault, "STILL_RUNNING", "changefeed %s is still being removed", c.Name).
+			Next("once it is gone, run: %s", cleanCommand(c.Name, sink))
 	}
 	left, _ := leftovers(ctx, x, c.Name, sink) // only the metadata says which tables are replicas; cleanSink reports a failure
 	if err := cleanSink(ctx, x, c.Name, sink); err != nil {

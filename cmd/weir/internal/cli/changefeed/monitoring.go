@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/weir-project/weir/api/weirv1"
@@ -109,8 +108,8 @@ func updateSettings(x *call.Call, m call.Mutation, name string, settings []monit
 	}
 	first := settings[0]
 	req := first.request(header)
-	return x.Mutate(m, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
-		if err := conn.Invoke(ctx, first.method, req, first.response); err != nil {
+	return x.Mutate(m, req, func(ctx context.Context) error {
+		if err := x.API.Invoke(ctx, first.method, req, first.response); err != nil {
 			return err
 		}
 		if err := sendSettings(ctx, x, header, name, settings[1:]); err != nil {

@@ -23,16 +23,10 @@ func (c *changefeedList) Run(x *call.Call) error {
 		if err != nil {
 			return err
 		}
-		rows := make([]show.Changefeed, 0, len(all))
-		for _, f := range all {
-			rows = append(rows, show.ChangefeedRow(f, false))
-		}
-		if x.AsJSON() {
-			return x.JSON(map[string]any{"changefeeds": rows})
-		}
+		rows := show.ListedChangefeeds(all)
 		g := show.ChangefeedGrid(rows)
 		g.AddColumnIfUsed("PLACEMENT", func(i int) string { return rows[i].PlacementSummary() })
-		return x.Table(g, "no changefeeds; create one with: weir changefeed create")
+		return x.JSONOrTable(map[string]any{"changefeeds": rows}, g, "no changefeeds; create one with: weir changefeed create")
 	})
 }
 

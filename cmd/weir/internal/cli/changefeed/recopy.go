@@ -3,8 +3,6 @@ package changefeed
 import (
 	"context"
 
-	"google.golang.org/grpc"
-
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
 	"github.com/weir-project/weir/internal/base/shellword"
@@ -15,16 +13,8 @@ func (c *changefeedResume) recopy(x *call.Call) error {
 	if c.From != "" {
 		return call.Usage("--recopy starts at a new replication slot").Next("omit --from")
 	}
-	header, err := x.Header(c.Mutation)
-	if err != nil {
-		return err
-	}
-	req := &weirv1.ResumeChangefeedRequest{Header: header, Name: c.Name, Recopy: true}
-	return x.Mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
-		r, err := weirv1.NewChangefeedsClient(conn).ResumeChangefeed(ctx, req)
-		if err != nil {
-			return err
-		}
+	req := &weirv1.ResumeChangefeedRequest{Name: c.Name, Recopy: true}
+	return x.Send(c.Mutation, weirv1.NewChangefeedsClient(x).ResumeChangefeed, req, func(_ context.Context, r *weirv1.ResumeChangefeedResponse) error {
 		return x.PrintDone(r.GetHeader(), call.Done{Changefeed: c.Name, Run: r.GetRun(), Warnings: x.Warn(r.GetWarnings())},
 			"changefeed %s is resumed in run %d, and copies all tables again; wait for that with: weir changefeed wait %s",
 			c.Name, r.GetRun(), shellword.Quote(c.Name))

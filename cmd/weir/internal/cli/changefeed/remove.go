@@ -5,8 +5,6 @@ import (
 	"context"
 	"time"
 
-	"google.golang.org/grpc"
-
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
@@ -38,14 +36,10 @@ func (c *changefeedRemove) Run(x *call.Call) (err error) {
 			return err
 		}
 	}
-	header, err := x.Header(c.Mutation)
-	if err != nil {
-		return err
-	}
-	req := &weirv1.RemoveChangefeedRequest{Header: header, Name: c.Name, KeepSlot: c.KeepSlot}
-	return x.Mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+	req := &weirv1.RemoveChangefeedRequest{Name: c.Name, KeepSlot: c.KeepSlot}
+	return x.Mutate(c.Mutation, req, func(ctx context.Context) error {
 		feed, _ := x.API.Changefeed(ctx, c.Name, nil) // the request itself reports a missing changefeed
-		r, err := weirv1.NewChangefeedsClient(conn).RemoveChangefeed(ctx, req)
+		r, err := weirv1.NewChangefeedsClient(x.API).RemoveChangefeed(ctx, req)
 		switch reason := client.Reason(err); {
 		case c.Clean && (reason == fsm.ChangefeedRemoving.String() || reason == fsm.UnknownChangefeed.String()):
 		case err != nil:

@@ -55,14 +55,10 @@ func (c *sourceInstall) Run(x *call.Call) error {
 		}); err != nil {
 			return err
 		}
-		rows := x.Warn(warnings)
-		if x.AsJSON() {
-			return x.JSON(struct {
-				Installed bool              `json:"installed"`
-				Warnings  []call.ProblemRow `json:"warnings,omitempty"`
-			}{true, rows})
-		}
-		return x.PrintLine("the event trigger is installed")
+		return x.JSONOrLine(struct {
+			Installed bool              `json:"installed"`
+			Warnings  []call.ProblemRow `json:"warnings,omitempty"`
+		}{true, x.Warn(warnings)}, "the event trigger is installed")
 	})
 }
 
@@ -83,10 +79,7 @@ func (c *sourceUninstall) Run(x *call.Call) error {
 		}); err != nil {
 			return err
 		}
-		if x.AsJSON() {
-			return x.JSON(map[string]bool{"installed": false})
-		}
-		return x.PrintLine("the event trigger is removed")
+		return x.JSONOrLine(map[string]bool{"installed": false}, "the event trigger is removed")
 	})
 }
 
@@ -123,14 +116,11 @@ func (c *sourceSlots) Run(x *call.Call) error {
 		if err != nil {
 			return err
 		}
-		if x.AsJSON() {
-			return x.JSON(map[string]any{"slots": rows})
-		}
 		g := show.NewGrid("SLOT", "CHANGEFEED", "STATE", "POSITION", "RETAINED", "LOG")
 		for _, r := range rows {
 			g.Add(r.Name, show.Dash(r.Changefeed), r.State, r.Position, strconv.FormatInt(r.RetainedBytes>>20, 10)+" MiB", r.Log)
 		}
-		return x.Table(g, "Weir has no replication slots there")
+		return x.JSONOrTable(map[string]any{"slots": rows}, g, "Weir has no replication slots there")
 	})
 }
 

@@ -6,8 +6,6 @@ import (
 	"strconv"
 	"strings"
 
-	"google.golang.org/grpc"
-
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
@@ -74,8 +72,8 @@ func (c *tableAdd) Run(x *call.Call) error {
 			return err
 		}
 	}
-	return x.MutatePlanned(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
-		r, err := weirv1.NewTablesClient(conn).AddTables(ctx, req)
+	return x.MutatePlanned(c.Mutation, req, func(ctx context.Context) error {
+		r, err := weirv1.NewTablesClient(x.API).AddTables(ctx, req)
 		if err != nil {
 			return err
 		}
@@ -108,25 +106,13 @@ func (c *tableCopy) Run(x *call.Call) error {
 		return err
 	}
 	req := &weirv1.CopyTablesRequest{
-		Header: header, Changefeed: c.Changefeed, Tables: tableRefs(names), ExistingRows: c.ExistingRows.encode(),
+		Header: header, Changefeed: c.Changefeed, Tables: show.Rows(names, tasks.Qualify), ExistingRows: c.ExistingRows.encode(),
 	}
-	return x.Mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
-		r, err := weirv1.NewTablesClient(conn).CopyTables(ctx, req)
-		if err != nil {
-			return err
-		}
+	return x.Send(c.Mutation, weirv1.NewTablesClient(x).CopyTables, req, func(_ context.Context, r *weirv1.CopyTablesResponse) error {
 		return x.PrintDone(r.GetHeader(), call.Done{Changefeed: c.Changefeed},
 			"%s will be copied again once changefeed %s has caught up; watch with: weir changefeed get %s",
 			strings.Join(names, ", "), c.Changefeed, shellword.Quote(c.Changefeed))
 	})
-}
-
-func tableRefs(names []string) []*weirv1.TableRef {
-	refs := make([]*weirv1.TableRef, len(names))
-	for i, name := range names {
-		refs[i] = tasks.Qualify(name)
-	}
-	return refs
 }
 
 type tableDrop struct {
@@ -146,12 +132,8 @@ func (c *tableDrop) Run(x *call.Call) error {
 	if err != nil {
 		return err
 	}
-	req := &weirv1.DropTablesRequest{Header: header, Changefeed: c.Changefeed, Tables: tableRefs(names)}
-	return x.Mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
-		r, err := weirv1.NewTablesClient(conn).DropTables(ctx, req)
-		if err != nil {
-			return err
-		}
+	req := &weirv1.DropTablesRequest{Header: header, Changefeed: c.Changefeed, Tables: show.Rows(names, tasks.Qualify)}
+	return x.Send(c.Mutation, weirv1.NewTablesClient(x).DropTables, req, func(_ context.Context, r *weirv1.DropTablesResponse) error {
 		at := show.Position(r.GetWatermark())
 		return x.PrintDone(r.GetHeader(), call.Done{Changefeed: c.Changefeed, At: at},
 			"%s dropped from changefeed %s, complete at the sink up to %s\ntheir ranges are held until these operators have ended: "+
@@ -171,18 +153,15 @@ func (c *tableList) Run(x *call.Call) error {
 		if err != nil {
 			return err
 		}
-		rows := make([]show.TableOf, 0, len(all))
+		rows := show.Rows(all, show.TableRow)
 		g := show.NewGrid("ID", "TABLE", "STATE", "DISPATCHERS", "LAG", "ROWS/S", "NODES")
-		for _, t := range all {
-			row := show.TableRow(t)
-			rows = append(rows, row)
+		for i := range rows {
+			row := &rows[i]
 			g.Add(strconv.FormatInt(row.ID, 10), row.Table, row.State, call.Number(uint64(row.Dispatchers)), show.Ago(row.LagMS),
 				show.Rate(row.RowsPerSecond), strings.Join(row.Nodes, ","))
 		}
-		if x.AsJSON() {
-			return x.JSON(map[string]any{"tables": rows})
-		}
 		g.AddColumnIfUsed("DETAIL", func(i int) string { return rows[i].Remark() })
-		return x.Table(g, "changefeed "+c.Changefeed+" has no tables; add one with: weir table add "+c.Changefeed+" --table NAME")
+		return x.JSONOrTable(map[string]any{"tables": rows}, g,
+			"changefeed "+c.Changefeed+" has no tables; add one with: weir table add "+c.Changefeed+" --table NAME")
 	})
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/dispatcher/changefeed/health"
 	"github.com/weir-project/weir/dispatcher/changefeed/taskreason"
-	"github.com/weir-project/weir/internal/base/advice"
 	"github.com/weir-project/weir/internal/base/shellword"
 )
 
@@ -59,18 +58,14 @@ func (c *changefeedWait) Run(x *call.Call) error {
 	})
 	switch {
 	case errors.Is(err, context.DeadlineExceeded) && ctx.Err() != nil:
-		return &client.Error{
-			Class: client.Fault, Reason: client.ReasonStillRunning,
-			Explanation: advice.Sayf("changefeed %s has not caught up after %s", c.Name, limit).
-				Because("%s", last).
-				Next("wait longer with --for"),
-		}
+		return call.CommandError(client.Fault, client.ReasonStillRunning, "changefeed %s has not caught up after %s", c.Name, limit).
+			Because("%s", last).
+			Next("wait longer with --for")
 	case err != nil:
 		return err
-	case x.AsJSON():
-		return x.JSON(map[string]string{"changefeed": c.Name, "position": show.Position(at)})
 	default:
-		return x.PrintLine("the sink of changefeed %s has everything up to %s", c.Name, show.Position(at))
+		return x.JSONOrLine(map[string]string{"changefeed": c.Name, "position": show.Position(at)},
+			"the sink of changefeed %s has everything up to %s", c.Name, show.Position(at))
 	}
 }
 
@@ -115,11 +110,8 @@ func (c *changefeedVerify) outcome(r *show.Verification) error {
 		if c.Repair {
 			remedy = "check that nothing else writes to the sink, and run: weir table copy " + shellword.Quote(c.Name) + " --table TABLE"
 		}
-		return &client.Error{
-			Class: client.Rejected, Reason: health.ReasonDiffers,
-			Explanation: advice.Sayf("the sink differs from the source in %s", call.Count(int(r.Different), "table")).
-				Next("%s", remedy),
-		}
+		return call.CommandError(client.Rejected, health.ReasonDiffers, "the sink differs from the source in %s", call.Count(int(r.Different), "table")).
+			Next("%s", remedy)
 	case r.NotCompared > 0:
 		return &client.Error{Class: client.Fault, Reason: taskreason.Incomplete, Message: fmt.Sprintf(
 			"no difference was found, but %s could not be compared completely", call.Count(int(r.NotCompared), "table"))}

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -107,11 +108,8 @@ func checkReplaceable(x *call.Call, path string, state *fsm.View) error {
 		}
 		other = fmt.Sprintf("another cluster with the id %s: this one was founded separately, not restored from it", m.Cluster)
 	}
-	return &client.Error{
-		Class: client.Rejected, Reason: "BACKUP_OF_OTHER_CLUSTER",
-		Explanation: advice.Sayf("%s is a backup of %s; the file is unchanged", path, other).
-			Next("if the servers have lost their data, restore it; otherwise name another file"),
-	}
+	return call.CommandError(client.Rejected, "BACKUP_OF_OTHER_CLUSTER", "%s is a backup of %s; the file is unchanged", path, other).
+		Next("if the servers have lost their data, restore it; otherwise name another file")
 }
 
 // foundedAgain reports whether the backup at path belongs to another cluster with the same id, which --cluster makes
@@ -203,7 +201,7 @@ func printBackup(x *call.Call, source string, backup backupfile.Backup) error {
 	}
 	return x.PrintFacts(append([][2]string{
 		{"verified", source},
-		{"created", call.OrElse(row.Created, "unknown")},
+		{"created", cmp.Or(row.Created, "unknown")},
 		{"cluster", row.Cluster},
 		{"generation", call.Number(row.Generation)},
 		{"term", call.Number(row.Term)},

@@ -10,7 +10,6 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
-	"github.com/weir-project/weir/internal/base/advice"
 )
 
 // Commands has the subcommands of weir cluster.
@@ -47,11 +46,8 @@ func (c *clusterStatus) Run(x *call.Call) error {
 		if err != nil || !row.Differ() {
 			return err
 		}
-		return &client.Error{
-			Class: client.Fault, Reason: "STATE_DIFFERS",
-			Explanation: advice.Sayf("the servers' states differ at entry %d", row.CommonIndex).
-				Next("see which server to repair with: weir cluster concerns"),
-		}
+		return call.CommandError(client.Fault, "STATE_DIFFERS", "the servers' states differ at entry %d", row.CommonIndex).
+			Next("see which server to repair with: weir cluster concerns")
 	})
 }
 

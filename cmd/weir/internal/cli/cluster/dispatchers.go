@@ -42,7 +42,11 @@ func (c *dispatcherList) Run(x *call.Call) error {
 	if c.Table != "" && c.Changefeed == "" {
 		return call.Usage("--table %s needs a changefeed", c.Table).Next("add --changefeed NAME")
 	}
-	filters := &weirv1.ListDispatchersRequest{Changefeed: c.Name(), IncludeGroups: c.Groups, Node: c.Node, Phase: phaseOf(c.Phase)}
+	phase := map[string]weirv1.Phase{
+		"absent": weirv1.Phase_PHASE_ABSENT, "starting": weirv1.Phase_PHASE_STARTING,
+		"running": weirv1.Phase_PHASE_RUNNING, "stopping": weirv1.Phase_PHASE_STOPPING,
+	}[c.Phase]
+	filters := &weirv1.ListDispatchersRequest{Changefeed: c.Name(), IncludeGroups: c.Groups, Node: c.Node, Phase: phase}
 	if c.Table != "" {
 		table := tasks.Qualify(c.Table)
 		filters.Schema, filters.Table = table.GetSchema(), table.GetName()
@@ -53,20 +57,15 @@ func (c *dispatcherList) Run(x *call.Call) error {
 		if err != nil {
 			return err
 		}
-		rows := make([]show.Dispatcher, 0, len(all))
+		rows := show.Rows(all, show.DispatcherRow)
 		g := show.NewGrid("ID", "CHANGEFEED", "TABLE", "KEYS", "PHASE", "NODE", "EPOCH", "POSITION", "LAG", "OPERATOR")
-		for _, d := range all {
-			row := show.DispatcherRow(d)
-			rows = append(rows, row)
-			position, lag := latestProgress(&row)
+		for i := range rows {
+			row := &rows[i]
+			position, lag := latestProgress(row)
 			g.Add(call.Number(row.ID), row.Changefeed, show.TableLabel(row.Table), row.Keys, row.Phase, row.Node, row.Epoch, position, lag, row.Operator)
 		}
-		if x.AsJSON() {
-			return x.JSON(map[string]any{"dispatchers": rows, "more": more})
-		}
 		g.AddColumnIfUsed("PINNED TO", func(i int) string { return rows[i].PinnedNode })
-		defer x.LimitNote(more, len(rows))
-		return x.Table(g, "no dispatchers match")
+		return x.PrintList("dispatchers", rows, more, g, "no dispatchers match")
 	})
 }
 
@@ -76,21 +75,6 @@ func latestProgress(d *show.Dispatcher) (position, lag string) {
 		return d.Position, ""
 	}
 	return d.Progress.Position, show.Ago(d.Progress.LagMS)
-}
-
-func phaseOf(word string) weirv1.Phase {
-	switch word {
-	case "absent":
-		return weirv1.Phase_PHASE_ABSENT
-	case "starting":
-		return weirv1.Phase_PHASE_STARTING
-	case "running":
-		return weirv1.Phase_PHASE_RUNNING
-	case "stopping":
-		return weirv1.Phase_PHASE_STOPPING
-	default:
-		return weirv1.Phase_PHASE_UNSPECIFIED
-	}
 }
 
 type dispatcherGet struct {

@@ -6,8 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"google.golang.org/grpc"
-
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
@@ -27,13 +25,9 @@ type NodeDrain struct {
 
 // Run starts a drain. With --wait, a drain that is already in progress is not an error.
 func (c *NodeDrain) Run(x *call.Call) error {
-	header, err := x.Header(c.Mutation)
-	if err != nil {
-		return err
-	}
-	req := &weirv1.StartDrainRequest{Header: header, Name: c.Name}
-	err = x.Mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
-		r, err := weirv1.NewNodesClient(conn).StartDrain(ctx, req)
+	req := &weirv1.StartDrainRequest{Name: c.Name}
+	err := x.Mutate(c.Mutation, req, func(ctx context.Context) error {
+		r, err := weirv1.NewNodesClient(x.API).StartDrain(ctx, req)
 		if err != nil && (!c.Wait || call.Classify(err).Reason != "NODE_DRAINING") {
 			return err
 		}
@@ -106,14 +100,11 @@ func drainOnce(ctx context.Context, api *client.Client, name string) (*show.Node
 }
 
 func printDrained(x *call.Call, n *show.Node) error {
-	if x.AsJSON() {
-		return x.JSON(n)
-	}
 	if n.Group != "" {
-		return x.PrintLine("worker %s is drained: it had %s, and has none now; it gets no shard until: %s",
+		return x.JSONOrLine(n, "worker %s is drained: it had %s, and has none now; it gets no shard until: %s",
 			n.Name, call.Count(int(n.Drain.From), "shard"), fsm.NodeName(n.Name).EndDrainCommand())
 	}
-	return x.PrintLine("node %s is drained: it held %d dispatchers, and its incarnation %s has confirmed at %s that it holds none; "+
+	return x.JSONOrLine(n, "node %s is drained: it held %d dispatchers, and its incarnation %s has confirmed at %s that it holds none; "+
 		"it gets no work until: weir node clear %s",
 		n.Name, n.Drain.From, n.Incarnation, show.Entry(n.Drain.ConfirmedAt), shellword.Quote(n.Name))
 }
@@ -127,16 +118,8 @@ type NodeClear struct {
 
 // Run clears a drain.
 func (c *NodeClear) Run(x *call.Call) error {
-	header, err := x.Header(c.Mutation)
-	if err != nil {
-		return err
-	}
-	req := &weirv1.ClearDrainRequest{Header: header, Name: c.Name}
-	return x.Mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
-		r, err := weirv1.NewNodesClient(conn).ClearDrain(ctx, req)
-		if err != nil {
-			return err
-		}
+	req := &weirv1.ClearDrainRequest{Name: c.Name}
+	return x.Send(c.Mutation, weirv1.NewNodesClient(x).ClearDrain, req, func(_ context.Context, r *weirv1.ClearDrainResponse) error {
 		return x.PrintDone(r.GetHeader(), call.Done{Node: c.Name}, "%s is schedulable again", fsm.NodeName(c.Name).Describe())
 	})
 }

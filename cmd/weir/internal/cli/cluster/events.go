@@ -83,10 +83,7 @@ func (c *EventsCmd) print(x *call.Call, events []*weirv1.HistoryEvent, last *wei
 	const layout = time.DateTime + " MST"
 	more := last.GetNextPageToken() != ""
 	if x.AsJSON() {
-		rows := []show.Event{}
-		for _, e := range events {
-			rows = append(rows, show.EventRow(e))
-		}
+		rows := show.Rows(events, show.EventRow)
 		return x.JSON(map[string]any{
 			"events": rows, "more": more, "oldest": show.EventTime(last.GetOldestUnixMs()), "stale": last.GetHeader().GetStale(),
 		})

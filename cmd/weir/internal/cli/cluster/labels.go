@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/weir-project/weir/api/weirv1"
@@ -64,15 +63,7 @@ func (c *nodeSet) Run(x *call.Call) error {
 	if len(req.GetSetLabels())+len(c.RemoveLabel) == 0 && c.Weight == nil {
 		return call.Usage("nothing to set").Next("use --label, --remove-label or --weight")
 	}
-	req.Header, err = x.Header(c.Mutation)
-	if err != nil {
-		return err
-	}
-	return x.Mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
-		r, err := weirv1.NewSchedulingClient(conn).ConfigureNode(ctx, req)
-		if err != nil {
-			return err
-		}
+	return x.Send(c.Mutation, weirv1.NewSchedulingClient(x).ConfigureNode, req, func(_ context.Context, r *weirv1.ConfigureNodeResponse) error {
 		return x.PrintDone(r.GetHeader(), call.Done{Node: c.Name}, "node %s is updated; see its settings with: weir node get %s",
 			c.Name, shellword.Quote(c.Name))
 	})
@@ -120,16 +111,8 @@ func (p *PlacementFlags) UpdateRules(x *call.Call, m call.Mutation, name string)
 	if err != nil {
 		return err
 	}
-	header, err := x.Header(m)
-	if err != nil {
-		return err
-	}
-	req := &weirv1.SetPlacementRulesRequest{Header: header, Changefeed: name, Rules: rules, UpdateFields: fields}
-	return x.Mutate(m, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
-		r, err := weirv1.NewSchedulingClient(conn).SetPlacementRules(ctx, req)
-		if err != nil {
-			return err
-		}
+	req := &weirv1.SetPlacementRulesRequest{Changefeed: name, Rules: rules, UpdateFields: fields}
+	return x.Send(m, weirv1.NewSchedulingClient(x).SetPlacementRules, req, func(ctx context.Context, r *weirv1.SetPlacementRulesResponse) error {
 		return x.PrintDone(r.GetHeader(), call.Done{Changefeed: name, Warnings: WarnUnmatched(ctx, x, "", req.GetRules())},
 			"the placement rules of changefeed %s are updated; the scheduler moves its dispatchers where necessary", name)
 	})
@@ -150,17 +133,13 @@ func WarnUnmatched(ctx context.Context, x *call.Call, group string, rules *weirv
 	if err != nil || slices.ContainsFunc(nodes, matches) {
 		return nil
 	}
-	if group != "" {
-		return x.Warn([]*weirv1.Problem{{
-			Reason: fsm.LabelsMissing.String(), Severity: weirv1.ProblemSeverity_PROBLEM_SEVERITY_WARNING,
-			Detail: fmt.Sprintf("no worker has the labels %s, so no shard can be placed", required), Remedy: "start a worker with those labels",
-		}})
+	warning := call.Warning(fsm.LabelsMissing.String(), fmt.Sprintf("no worker has the labels %s, so no shard can be placed", required),
+		"start a worker with those labels")
+	if group == "" {
+		warning.Detail = fmt.Sprintf("no node that takes work has the labels %s, so no dispatcher can be placed", required)
+		warning.Remedy = "start such a node, or label one with: weir node set NODE --label " + string(required)
 	}
-	return x.Warn([]*weirv1.Problem{{
-		Reason: fsm.LabelsMissing.String(), Severity: weirv1.ProblemSeverity_PROBLEM_SEVERITY_WARNING,
-		Detail: fmt.Sprintf("no node that takes work has the labels %s, so no dispatcher can be placed", required),
-		Remedy: "start such a node, or label one with: weir node set NODE --label " + string(required),
-	}})
+	return x.Warn([]*weirv1.Problem{warning})
 }
 
 // PlacementFacts lists a changefeed's placement rules, if it has any.

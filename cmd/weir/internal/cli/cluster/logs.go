@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,8 +44,7 @@ func (c *logReplay) Run(x *call.Call) error {
 			if err != nil {
 				return err
 			}
-			row := show.StateRow(s)
-			return state(x, &row)
+			return state(x, new(show.StateRow(s)))
 		})
 	}
 	return offline(x, c.DataDir, func(ctx context.Context, o *raftnode.Offline) error {
@@ -61,8 +61,7 @@ func (c *logReplay) Run(x *call.Call) error {
 		if err != nil {
 			return err
 		}
-		row := show.StateRow(server.Summary(view))
-		return state(x, &row)
+		return state(x, new(show.StateRow(server.Summary(view))))
 	})
 }
 
@@ -105,19 +104,10 @@ func (c *logShow) Run(x *call.Call) error {
 		if err != nil {
 			return err
 		}
-		if last == 0 && x.AsJSON() {
-			return x.JSON(map[string]any{"entries": []show.Record{}})
-		}
 		if last == 0 {
-			return x.PrintLine("the log is empty")
+			return x.JSONOrLine(map[string]any{"entries": []show.Record{}}, "the log is empty")
 		}
-		if c.From != 0 {
-			first = c.From
-		}
-		if c.To != 0 {
-			last = c.To
-		}
-		return records(x, o.Entries(ctx, first, last))
+		return records(x, o.Entries(ctx, cmp.Or(c.From, first), cmp.Or(c.To, last)))
 	})
 }
 

@@ -13,8 +13,6 @@ import (
 	"strconv"
 	"strings"
 
-	"google.golang.org/grpc"
-
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
@@ -59,7 +57,7 @@ func (c *operatorAdmitMany) Run(x *call.Call) error {
 		return x.Sent.Reused()
 	}
 	req := &weirv1.AdmitManyRequest{Header: header, Operators: specs, AllOrNothing: c.AllOrNothing}
-	return x.Mutate(c.Mutation, req, func(ctx context.Context, _ grpc.ClientConnInterface) error {
+	return x.Mutate(c.Mutation, req, func(ctx context.Context) error {
 		verdicts, err := x.API.AdmitMany(ctx, req)
 		if printErr := printVerdicts(x, ops[:len(verdicts)], verdicts, err); printErr != nil {
 			return printErr
@@ -142,6 +140,10 @@ func (a *OperatorLine) readJSON(line string) error {
 	if err := d.Decode(a); err != nil {
 		return err
 	}
+	return a.requireOp()
+}
+
+func (a *OperatorLine) requireOp() error {
 	if a.Op == "" {
 		return advice.Errorf("op is missing").Next("use one of %s", strings.Join(manyOps(), ", "))
 	}
@@ -178,10 +180,7 @@ func (a *OperatorLine) readRow(head, cells []string) error {
 			return err
 		}
 	}
-	if a.Op == "" {
-		return advice.Errorf("op is missing").Next("use one of %s", strings.Join(manyOps(), ", "))
-	}
-	return nil
+	return a.requireOp()
 }
 
 func (a *OperatorLine) set(column, cell string) (err error) {
@@ -281,20 +280,12 @@ func printVerdicts(x *call.Call, ops []OperatorLine, verdicts []*weirv1.AdmitVer
 		}
 		g.Add(strconv.Itoa(row.Line), row.Op, call.UnlessZero(row.Dispatcher), verdict, row.Operator, row.Message)
 	}
-	var err error
-	if x.AsJSON() {
-		err = x.JSON(map[string]any{"request_id": x.Sent.ID, "verdicts": rows, "refused": rejected})
-	} else {
-		err = x.Table(g, "")
-	}
+	err := x.JSONOrTable(map[string]any{"request_id": x.Sent.ID, "verdicts": rows, "refused": rejected}, g, "")
 	if err != nil || failed != nil || rejected == 0 {
 		return err
 	}
-	return &client.Error{
-		Class: client.Rejected, Reason: "ITEMS_REFUSED", Facts: map[string]string{},
-		Explanation: advice.Sayf("%d of %d operators were rejected, and the others admitted", rejected, len(verdicts)).
-			Next("follow the message of each, and send only those again"),
-	}
+	return call.CommandError(client.Rejected, "ITEMS_REFUSED", "%d of %d operators were rejected, and the others admitted", rejected, len(verdicts)).
+		Next("follow the message of each, and send only those again")
 }
 
 func manyVerdict(a *OperatorLine, v *weirv1.AdmitVerdict) ManyVerdict {

@@ -53,10 +53,7 @@ func (c *clusterMembers) Run(x *call.Call) error {
 			}
 			g.Add(m.GetId(), m.GetAddress(), m.GetRaftAddress(), memberState(m, progressKnown), show.Entry(m.GetMatchedIndex()))
 		}
-		if x.AsJSON() {
-			return x.JSON(rows)
-		}
-		return x.Table(g, "this server has not joined a cluster yet")
+		return x.JSONOrTable(rows, g, "this server has not joined a cluster yet")
 	})
 }
 
@@ -117,8 +114,8 @@ func awaitMembers(
 		if reason == "" {
 			return members, nil
 		}
-		if reason != waiting && !x.AsJSON() {
-			x.Note("weir: waiting: %s", reason)
+		if reason != waiting {
+			x.Remark("weir: waiting: %s", reason)
 		}
 		waiting = reason
 		_ = clock.Sleep(ctx, clock.SystemTimers{}, 100*time.Millisecond) // the next call reports the deadline
@@ -193,15 +190,9 @@ func (c *clusterTransfer) Run(x *call.Call) error {
 			return err
 		}
 		if !findMember(members, target).GetLeader() {
-			return &client.Error{
-				Class: client.Rejected, Reason: "TRANSFER_FAILED",
-				Explanation: advice.Sayf("server %s lost the election, or gave way because its API cannot be called", target).
-					Next("check weir status, and run the command again. If the servers are far apart, raise --timing-multiplier on all of them"),
-			}
+			return call.CommandError(client.Rejected, "TRANSFER_FAILED", "server %s lost the election, or gave way because its API cannot be called", target).
+				Next("check weir status, and run the command again. If the servers are far apart, raise --timing-multiplier on all of them")
 		}
-		if x.AsJSON() {
-			return x.JSON(map[string]string{"leader": target})
-		}
-		return x.PrintLine("server %s is the leader", target)
+		return x.JSONOrLine(map[string]string{"leader": target}, "server %s is the leader", target)
 	})
 }

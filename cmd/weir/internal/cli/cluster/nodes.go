@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"strings"
 
-	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/weir-project/weir/api/client"
@@ -44,16 +43,15 @@ func (c *nodeList) Run(x *call.Call) error {
 		if err != nil {
 			return err
 		}
-		rows := make([]show.Node, 0, len(all))
+		rows := show.Rows(all, show.NodeRow)
 		g := show.NewGrid("NAME", "INCARNATION", "STATUS", "LEASE", "HEARTBEAT", strings.ToUpper(placementsHeading(all)), "LAST TICK")
-		for _, n := range all {
-			row := show.NodeRow(n)
-			rows = append(rows, row)
+		for i := range rows {
+			row := &rows[i]
 			heard := ""
 			if row.Lease != nil {
 				heard = show.Ago(int64(row.Lease.HeardAgeMS)) + " ago"
 			}
-			g.Add(row.Name, row.Incarnation, StatusOf(&row), row.LeaseSummary(), heard, strconv.FormatUint(uint64(row.Placements), 10),
+			g.Add(row.Name, row.Incarnation, StatusOf(row), row.LeaseSummary(), heard, strconv.FormatUint(uint64(row.Placements), 10),
 				show.Entry(row.LastTick))
 		}
 		if x.AsJSON() {
@@ -170,20 +168,12 @@ func (c *nodeFence) Run(x *call.Call) error {
 			return err
 		}
 	}
-	header, err := x.Header(c.Mutation)
-	if err != nil {
-		return err
-	}
-	req := &weirv1.FenceNodeRequest{Header: header, Name: c.Name, Incarnation: incarnation, Why: c.Why}
-	return x.Mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
-		r, err := weirv1.NewNodesClient(conn).FenceNode(ctx, req)
-		if err != nil {
-			return err
-		}
+	req := &weirv1.FenceNodeRequest{Name: c.Name, Incarnation: incarnation, Why: c.Why}
+	return x.Send(c.Mutation, weirv1.NewNodesClient(x).FenceNode, req, func(ctx context.Context, r *weirv1.FenceNodeResponse) error {
 		fenced, name := show.Token(r.GetIncarnation()), shellword.Quote(c.Name)
 		future := "its process may register again and get work; to prevent that, run: weir node drain " + name
 		if c.Drain {
-			if err := c.drain(ctx, x, header); err != nil {
+			if err := c.drain(ctx, x, req.GetHeader()); err != nil {
 				return err
 			}
 			future = "it is also drained, and gets no work until: weir node clear " + name
@@ -214,14 +204,10 @@ type nodeRemove struct {
 
 // Run removes a node.
 func (c *nodeRemove) Run(x *call.Call) error {
-	header, err := x.Header(c.Mutation)
-	if err != nil {
-		return err
-	}
-	req := &weirv1.RemoveNodeRequest{Header: header, Name: c.Name}
-	return x.Mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+	req := &weirv1.RemoveNodeRequest{Name: c.Name}
+	return x.Mutate(c.Mutation, req, func(ctx context.Context) error {
 		warnings := x.FailsafeWorker(ctx, c.Name)
-		r, err := weirv1.NewSchedulingClient(conn).RemoveNode(ctx, req)
+		r, err := weirv1.NewSchedulingClient(x.API).RemoveNode(ctx, req)
 		if err != nil {
 			return err
 		}

@@ -1,14 +1,13 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
-
-	"google.golang.org/grpc"
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
@@ -86,8 +85,8 @@ func (a *Admission) Send(x *call.Call, header *weirv1.RequestHeader, ref *call.D
 	if len(spec.GetSplitAt()) > 0 { // only the source knows the key's column types
 		mutate = x.MutatePlanned
 	}
-	err := mutate(a.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
-		r, err := weirv1.NewOperatorsClient(conn).AdmitOperator(ctx, req)
+	err := mutate(a.Mutation, req, func(ctx context.Context) error {
+		r, err := weirv1.NewOperatorsClient(x.API).AdmitOperator(ctx, req)
 		admitted = r.GetAdmission()
 		return err
 	})
@@ -165,16 +164,8 @@ func (c *operatorCancel) Run(x *call.Call) error {
 	if err != nil {
 		return err
 	}
-	header, err := x.Header(c.Mutation)
-	if err != nil {
-		return err
-	}
-	req := &weirv1.CancelOperatorRequest{Header: header, OpId: id}
-	return x.Mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
-		r, err := weirv1.NewOperatorsClient(conn).CancelOperator(ctx, req)
-		if err != nil {
-			return err
-		}
+	req := &weirv1.CancelOperatorRequest{OpId: id}
+	return x.Send(c.Mutation, weirv1.NewOperatorsClient(x).CancelOperator, req, func(_ context.Context, r *weirv1.CancelOperatorResponse) error {
 		return x.PrintDone(r.GetHeader(), call.Done{Operator: show.Token(id)},
 			"operator %s is cancelled; it ends when its placements have stopped: weir operator wait %s", show.Token(id), show.Token(id))
 	})
@@ -208,15 +199,8 @@ func (c *operatorList) Run(x *call.Call) error {
 		if err != nil {
 			return err
 		}
-		rows := make([]show.Operator, 0, len(all))
-		for _, o := range all {
-			rows = append(rows, show.OperatorRow(o))
-		}
-		if x.AsJSON() {
-			return x.JSON(map[string]any{"operators": rows, "more": more})
-		}
-		defer x.LimitNote(more, len(rows))
-		return x.Table(operatorGrid(rows), none)
+		rows := show.Rows(all, show.OperatorRow)
+		return x.PrintList("operators", rows, more, operatorGrid(rows), none)
 	})
 }
 
@@ -399,19 +383,11 @@ func waitTimeoutError(o *show.Operator, limit time.Duration) error {
 
 // printResult prints a finished operator. Any result but "done" is a failure.
 func printResult(x *call.Call, o *show.Operator) error {
-	var err error
-	if x.AsJSON() {
-		err = x.JSON(o)
-	} else {
-		err = x.PrintLine("%s %s of %s has ended: %s", o.Kind, o.ID, o.Target(), stateOf(o))
-	}
+	err := x.JSONOrLine(o, "%s %s of %s has ended: %s", o.Kind, o.ID, o.Target(), stateOf(o))
 	if err != nil || o.Result == "done" {
 		return err
 	}
-	reason := o.Reason
-	if reason == "" {
-		reason = "OPERATOR_" + strings.ToUpper(o.Result)
-	}
+	reason := cmp.Or(o.Reason, "OPERATOR_"+strings.ToUpper(o.Result))
 	history := fmt.Sprintf("weir dispatcher history %d", o.Dispatcher)
 	if o.Shard {
 		history = "weir group history " + fsm.GroupArguments(o.Changefeed, o.Table)

@@ -66,10 +66,7 @@ func (c *clusterConcerns) Run(x *call.Call) error {
 		if err != nil {
 			return err
 		}
-		rows := []show.Concern{}
-		for _, concern := range resp.GetConcerns() {
-			rows = append(rows, show.ConcernRow(concern))
-		}
+		rows := show.Rows(resp.GetConcerns(), show.ConcernRow)
 		more := len(rows) < int(resp.GetTotal())
 		if x.AsJSON() {
 			return x.JSON(map[string]any{"concerns": rows, "more": more})

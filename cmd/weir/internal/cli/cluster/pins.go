@@ -3,8 +3,6 @@ package cluster
 import (
 	"context"
 
-	"google.golang.org/grpc"
-
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
 	"github.com/weir-project/weir/internal/base/shellword"
@@ -49,11 +47,7 @@ func SetPin(x *call.Call, m call.Mutation, ref *call.DispatcherRef, node, result
 		return err
 	}
 	req := &weirv1.PinDispatcherRequest{Header: header, Dispatcher: id, Node: node}
-	return x.Mutate(m, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
-		r, err := weirv1.NewSchedulingClient(conn).PinDispatcher(ctx, req)
-		if err != nil {
-			return err
-		}
+	return x.Send(m, weirv1.NewSchedulingClient(x).PinDispatcher, req, func(_ context.Context, r *weirv1.PinDispatcherResponse) error {
 		return x.PrintDone(r.GetHeader(), call.Done{Dispatcher: id, Node: node}, "%s %s", ref.Describe(id), result)
 	})
 }

@@ -47,10 +47,7 @@ func printPlan(x *call.Call, plan *show.Plan, replicates bool) error {
 
 // printPlacement follows a dispatcher's facts with the scheduler's account of it.
 func printPlacement(x *call.Call, p *show.PlacementExplanation) error {
-	if err := x.PrintLine(""); err != nil {
-		return err
-	}
-	if err := x.PrintLine("scheduler: %s: %s", p.Code, p.Text); err != nil || len(p.Nodes) == 0 {
+	if err := x.PrintLine("\nscheduler: %s: %s", p.Code, p.Text); err != nil || len(p.Nodes) == 0 {
 		return err
 	}
 	return x.Table(p.Grid(), "")

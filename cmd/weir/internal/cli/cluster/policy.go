@@ -5,7 +5,6 @@ import (
 	"strconv"
 	"strings"
 
-	"google.golang.org/grpc"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/weir-project/weir/api/client"
@@ -45,10 +44,7 @@ func readPolicy(x *call.Call, policy *weirv1.Policy) error {
 		doc[string(f.Name())] = m.Get(f).Interface()
 		g.Add(string(f.Name()), m.Get(f).String())
 	}
-	if x.AsJSON() {
-		return x.JSON(doc)
-	}
-	return x.Table(g, "")
+	return x.JSONOrTable(doc, g, "")
 }
 
 type policySet struct {
@@ -68,16 +64,8 @@ func (c *policySet) Run(x *call.Call) error {
 			return err
 		}
 	}
-	header, err := x.Header(c.Mutation)
-	if err != nil {
-		return err
-	}
-	req := &weirv1.SetPolicyRequest{Header: header, Policy: policy, UpdateFields: names}
-	return x.Mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
-		r, err := weirv1.NewClusterClient(conn).SetPolicy(ctx, req)
-		if err != nil {
-			return err
-		}
+	req := &weirv1.SetPolicyRequest{Policy: policy, UpdateFields: names}
+	return x.Send(c.Mutation, weirv1.NewClusterClient(x).SetPolicy, req, func(_ context.Context, r *weirv1.SetPolicyResponse) error {
 		return x.PrintDone(r.GetHeader(), call.Done{}, "%s set: %s", call.Count(len(c.Setting), "limit"), strings.Join(c.Setting, ", "))
 	})
 }

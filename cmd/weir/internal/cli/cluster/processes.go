@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -137,7 +138,7 @@ func (c *ServerCmd) Run(x *call.Call) error {
 	switch {
 	case c.Agent:
 		cfg.Agent = &serve.AgentConfig{
-			Node: call.OrElse(c.Node, c.ID), DataDir: filepath.Join(c.Data, "agent"), Servers: append([]string{cfg.GRPCAddress}, grpc...),
+			Node: cmp.Or(c.Node, c.ID), DataDir: filepath.Join(c.Data, "agent"), Servers: append([]string{cfg.GRPCAddress}, grpc...),
 			Cluster: c.Cluster, Profile: c.Profile, StopTimeout: c.StopTimeout, LedgerFile: c.Ledger, Log: x.Log,
 			WaitForName: c.WaitForName, AllowDirs: c.dirs(), AllowHosts: c.AllowHost, ReplayWindow: c.ReplayWindow,
 			Lease: c.Lease,
@@ -161,7 +162,7 @@ func (c *ServerCmd) noCertificates(x *call.Call) error {
 	return call.CommandError(client.Invalid, identity.ReasonRequired, "server %s has no certificates", c.ID).
 		Because("without TLS, every account of this machine could administer the cluster").
 		Next("%s. To accept that risk on loopback, add --plaintext, or the line `plaintext: true` to %s",
-			identity.Identity{Name: c.ID, Role: identity.Server}.HowToSecure(), call.OrElse(x.Config.Path, "the configuration file"))
+			identity.Identity{Name: c.ID, Role: identity.Server}.HowToSecure(), cmp.Or(x.Config.Path, "the configuration file"))
 }
 
 // addresses fills in the peers and this server's listen addresses.
@@ -181,7 +182,7 @@ func (c *ServerCmd) addresses(cfg *serve.ServerConfig) error {
 	}
 	switch i := slices.IndexFunc(cfg.Peers, func(p serve.Peer) bool { return p.ID == c.ID }); {
 	case i >= 0:
-		cfg.RaftAddress, cfg.GRPCAddress = call.OrElse(c.Raft, cfg.Peers[i].RaftAddress), call.OrElse(c.GRPC, cfg.Peers[i].GRPCAddress)
+		cfg.RaftAddress, cfg.GRPCAddress = cmp.Or(c.Raft, cfg.Peers[i].RaftAddress), cmp.Or(c.GRPC, cfg.Peers[i].GRPCAddress)
 	case len(c.Join) == 0:
 		return call.Usage("--peer does not name server %s itself", c.ID).
 			Next("list every server of the cluster, this one included, or use --join")

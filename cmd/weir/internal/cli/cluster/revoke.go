@@ -41,10 +41,8 @@ func (c *tlsRevokeCmd) Run(x *call.Call) error {
 		if c.TLSCert == "" {
 			x.Note("weir: this cluster does not use TLS, so the revocation has no effect until it does")
 		}
-		if x.AsJSON() {
-			return x.JSON(map[string]any{"revoked": resp.GetNames(), "index": resp.GetHeader().GetIndex()})
-		}
-		return x.PrintLine("revoked %s; undo this with: weir tls unrevoke %s", strings.Join(resp.GetNames(), ", "), c.Name)
+		return x.JSONOrLine(map[string]any{"revoked": resp.GetNames(), "index": resp.GetHeader().GetIndex()},
+			"revoked %s; undo this with: weir tls unrevoke %s", strings.Join(resp.GetNames(), ", "), c.Name)
 	})
 }
 
@@ -61,10 +59,8 @@ func (c *tlsUnrevokeCmd) Run(x *call.Call) error {
 		if err != nil {
 			return err
 		}
-		if x.AsJSON() {
-			return x.JSON(map[string]any{"unrevoked": resp.GetNames(), "index": resp.GetHeader().GetIndex()})
-		}
-		return x.PrintLine("no longer revoked: %s", strings.Join(resp.GetNames(), ", "))
+		return x.JSONOrLine(map[string]any{"unrevoked": resp.GetNames(), "index": resp.GetHeader().GetIndex()},
+			"no longer revoked: %s", strings.Join(resp.GetNames(), ", "))
 	})
 }
 
@@ -87,14 +83,11 @@ func (c *tlsRevocationsCmd) Run(x *call.Call) error {
 		if err != nil {
 			return err
 		}
-		if x.AsJSON() {
-			return x.JSON(map[string]any{"revocations": rows})
-		}
 		g := show.NewGrid("NAME", "REVOKED AT", "BY", "WHY")
 		for _, row := range rows {
 			g.Add(row.Name, row.RevokedAt, row.By, row.Why)
 		}
-		return x.Table(g, "no names are revoked")
+		return x.JSONOrTable(map[string]any{"revocations": rows}, g, "no names are revoked")
 	})
 }
 

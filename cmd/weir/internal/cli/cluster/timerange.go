@@ -45,7 +45,7 @@ func parseTimeRange(sinceText, untilText string, now time.Time) (since, until ti
 }
 
 func parseTimeFlag(flag, text string, now time.Time) (namedTime, error) {
-	if age, ok := parseAge(text); ok {
+	if age, ok := parseDuration(text); ok || text == "" || text == "now" { // the last two have the age 0
 		return namedTime{first: now.Add(-age), last: now.Add(-age), age: true}, nil
 	}
 	if at, err := time.Parse(time.RFC3339, text); err == nil {
@@ -71,17 +71,14 @@ func parseTimeFlag(flag, text string, now time.Time) (namedTime, error) {
 		Next("use an age such as 2h or 3d, or a time such as 03:10 or '2026-03-01 03:10'")
 }
 
-// parseAge accepts Go's durations and whole days.
-func parseAge(text string) (time.Duration, bool) {
-	if text == "" || text == "now" {
-		return 0, true
-	}
+// parseDuration accepts whole days, and Go's durations that are not negative.
+func parseDuration(text string) (time.Duration, bool) {
 	if count, ok := strings.CutSuffix(text, "d"); ok {
 		days, err := strconv.ParseUint(count, 10, 16)
 		return time.Duration(days) * 24 * time.Hour, err == nil
 	}
-	age, err := time.ParseDuration(text)
-	return age, err == nil && age >= 0
+	d, err := time.ParseDuration(text)
+	return d, err == nil && d >= 0
 }
 
 func parseTimeOfDay(text string, day time.Time) (namedTime, bool) {

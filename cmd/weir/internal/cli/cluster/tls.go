@@ -1,10 +1,10 @@
 package cluster
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -95,8 +95,8 @@ type tlsIssueCmd struct {
 
 // Run issues the certificates.
 func (c *tlsIssueCmd) Run(x *call.Call) error {
-	lifetime, err := parseLifetime(c.ValidFor)
-	if err != nil || lifetime < time.Second {
+	lifetime, ok := parseDuration(c.ValidFor)
+	if !ok || lifetime < time.Second {
 		return call.Usage("--valid-for %q is invalid", c.ValidFor).Next("use 1s to 65535d, such as 90d or 12h")
 	}
 	switch role := identity.Role(c.Role); {
@@ -115,7 +115,7 @@ func (c *tlsIssueCmd) Run(x *call.Call) error {
 	if err != nil {
 		return err
 	}
-	out, now := call.ExpandHome(call.OrElse(c.Out, c.CA)), time.Now()
+	out, now := call.ExpandHome(cmp.Or(c.Out, c.CA)), time.Now()
 	ids, err := c.identities(out)
 	if err != nil {
 		return err
@@ -150,7 +150,7 @@ func (c *tlsIssueCmd) writeBrowserCA(x *call.Call, ca *identity.Authority, out s
 	if err != nil {
 		return err
 	}
-	return x.PrintLine("wrote %s; a browser that imports it trusts the CA only for these hosts: %s", path, call.OrElse(strings.Join(hosts, ", "), "none"))
+	return x.PrintLine("wrote %s; a browser that imports it trusts the CA only for these hosts: %s", path, cmp.Or(strings.Join(hosts, ", "), "none"))
 }
 
 func (c *tlsIssueCmd) identities(out string) (ids []identity.Identity, err error) {
@@ -224,15 +224,6 @@ func (c *tlsIssueCmd) finish(x *call.Call, id identity.Identity, files identity.
 		return err
 	}
 	return x.PrintLine("wrote %s; import it into the browser with the password %s", path, password)
-}
-
-// parseLifetime extends time.ParseDuration with whole days.
-func parseLifetime(text string) (time.Duration, error) {
-	if days, ok := strings.CutSuffix(text, "d"); ok {
-		n, err := strconv.ParseUint(days, 10, 16)
-		return time.Duration(n) * 24 * time.Hour, err
-	}
-	return time.ParseDuration(text)
 }
 
 type tlsBundleCmd struct {

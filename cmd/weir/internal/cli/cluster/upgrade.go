@@ -3,8 +3,6 @@ package cluster
 import (
 	"context"
 
-	"google.golang.org/grpc"
-
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
 )
@@ -18,16 +16,8 @@ type clusterUpgrade struct {
 // Run raises the feature level.
 func (c *clusterUpgrade) Run(x *call.Call) error {
 	m := call.Mutation{RequestID: c.RequestID, Yes: c.Yes}
-	header, err := x.Header(m)
-	if err != nil {
-		return err
-	}
-	req := &weirv1.UpgradeClusterRequest{Header: header}
-	return x.Mutate(m, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
-		r, err := weirv1.NewClusterClient(conn).UpgradeCluster(ctx, req)
-		if err != nil {
-			return err
-		}
+	req := &weirv1.UpgradeClusterRequest{}
+	return x.Send(m, weirv1.NewClusterClient(x).UpgradeCluster, req, func(ctx context.Context, r *weirv1.UpgradeClusterResponse) error {
 		if err := call.RejectPartialUpgrade(ctx, x.API, r.GetLevel()); err != nil {
 			return err
 		}

@@ -74,8 +74,8 @@ func (c *WatchCmd) Run(x *call.Call) error {
 		}
 		resp.Index = max(resp.GetIndex(), now)
 		resp.Changes = slices.DeleteFunc(resp.GetChanges(), func(change *weirv1.Change) bool { return change.GetIndex() <= now })
-		if last == nil && !x.AsJSON() {
-			x.Note("weir: watching the changes after entry %d", resp.GetIndex())
+		if last == nil {
+			x.Remark("weir: watching the changes after entry %d", resp.GetIndex())
 		}
 		if err := c.print(x, resp.GetChanges()); err != nil || (c.Until != 0 && resp.GetIndex() >= c.Until) {
 			return err
@@ -113,8 +113,8 @@ func (c *WatchCmd) print(x *call.Call, changes []*weirv1.Change) (err error) {
 }
 
 func noteResume(x *call.Call, last *weirv1.WatchResponse) {
-	if last != nil && !x.AsJSON() {
-		x.Note("weir: to continue, add: --after %d --generation %d", last.GetIndex(), last.GetGeneration())
+	if last != nil {
+		x.Remark("weir: to continue, add: --after %d --generation %d", last.GetIndex(), last.GetGeneration())
 	}
 }
 

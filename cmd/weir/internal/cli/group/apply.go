@@ -71,7 +71,7 @@ func (c *groupApply) Run(x *call.Call) error {
 		return x.Confirmed(ctx, c.Yes || c.File == "-", drops, func(ctx context.Context) error {
 			for i, req := range diff.requests {
 				if err := diff.send(ctx, api, req); err != nil {
-					return afterRequests(err, want.Name, i)
+					return afterRequests(err, i, "group "+want.Name+" has a part of the definition")
 				}
 			}
 			return diff.print(x)
@@ -239,17 +239,6 @@ func (d *difference) send(ctx context.Context, api *client.Client, req proto.Mes
 		}
 	}
 	return err
-}
-
-// afterRequests adds to an error that the earlier requests have been applied.
-func afterRequests(err error, group string, sent int) error {
-	if sent == 0 {
-		return err
-	}
-	e := *call.Classify(err)
-	m := e.Parts()
-	m.Summary = fmt.Sprintf("group %s has a part of the definition, but then: %s", group, call.SummaryOf(&e))
-	return call.Saying(e, m)
 }
 
 func (d *difference) print(x *call.Call) error {

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"google.golang.org/grpc"
-
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
@@ -44,14 +42,10 @@ func (c *groupBarrier) Run(x *call.Call) error {
 		}
 		return c.wait(x, &weirv1.GroupBarrier{Group: c.Group, Name: c.Name})
 	}
-	header, err := x.Header(c.Mutation)
-	if err != nil {
-		return err
-	}
 	if c.Cancel {
-		return c.cancel(x, header)
+		return c.cancel(x)
 	}
-	return c.request(x, header)
+	return c.request(x)
 }
 
 func (c *groupBarrier) check() error {
@@ -80,12 +74,11 @@ func checkGroup(x *call.Call, group string) error {
 	})
 }
 
-func (c *groupBarrier) request(x *call.Call, header *weirv1.RequestHeader) error {
-	req := &weirv1.RequestBarrierRequest{Header: header, Group: c.Group, Name: c.Name, TimeoutMs: uint64(c.Deadline.Milliseconds())}
-	req.Checkpoint = c.Checkpoint
+func (c *groupBarrier) request(x *call.Call) error {
+	req := &weirv1.RequestBarrierRequest{Group: c.Group, Name: c.Name, TimeoutMs: uint64(c.Deadline.Milliseconds()), Checkpoint: c.Checkpoint}
 	var b *weirv1.GroupBarrier
-	err := x.Mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
-		r, err := weirv1.NewGroupsClient(conn).RequestBarrier(ctx, req)
+	err := x.Mutate(c.Mutation, req, func(ctx context.Context) error {
+		r, err := weirv1.NewGroupsClient(x.API).RequestBarrier(ctx, req)
 		b = r.GetBarrier()
 		if client.Reason(err) == fsm.BarrierOpen.String() && c.RequestID == "" && !c.DryRun { // the interval's checkpoint may be about to end
 			b, err = x.API.OpenBarrier(x.Context, &weirv1.RequestBarrierRequest{
@@ -97,8 +90,8 @@ func (c *groupBarrier) request(x *call.Call, header *weirv1.RequestHeader) error
 	if err != nil || c.DryRun {
 		return err
 	}
-	if b.GetEndedBeforeRequest() && !x.AsJSON() {
-		x.Note("weir: barrier %s had already ended before this request, which has changed nothing; a new barrier needs a new name", c.Name)
+	if b.GetEndedBeforeRequest() {
+		x.Remark("weir: barrier %s had already ended before this request, which has changed nothing; a new barrier needs a new name", c.Name)
 	}
 	switch {
 	case !c.NoWait || b.GetState() == weirv1.GroupBarrierState_GROUP_BARRIER_STATE_CANCELED:
@@ -149,10 +142,10 @@ func (c *groupBarrier) wait(x *call.Call, opened *weirv1.GroupBarrier) error {
 	return g.Print(x.Env.Stdout, "") // not fitted to the terminal, which would shorten the values
 }
 
-func (c *groupBarrier) cancel(x *call.Call, header *weirv1.RequestHeader) error {
-	req := &weirv1.CancelBarrierRequest{Header: header, Group: c.Group, Name: c.Name, Force: c.Force}
-	return x.Mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
-		r, err := weirv1.NewGroupsClient(conn).CancelBarrier(ctx, req)
+func (c *groupBarrier) cancel(x *call.Call) error {
+	req := &weirv1.CancelBarrierRequest{Group: c.Group, Name: c.Name, Force: c.Force}
+	return x.Mutate(c.Mutation, req, func(ctx context.Context) error {
+		r, err := weirv1.NewGroupsClient(x.API).CancelBarrier(ctx, req)
 		row, done := show.GroupBarrierRow(r.GetBarrier()), call.Done{Group: c.Group}
 		switch {
 		case err != nil:
@@ -198,13 +191,9 @@ func (c *groupBarriers) Run(x *call.Call) error {
 			g.Add(row.Name, row.State, call.DescribeIf(row.Shards > 0, "%d of %d", row.Arrived, row.Shards),
 				show.Clock(b.GetOpenedUnixMs(), time.Now()), row.Origin())
 		}
-		if x.AsJSON() {
-			return x.JSON(map[string]any{"barriers": rows, "more": more})
-		}
 		g.AddColumnIfUsed("ACTION", func(i int) string { return rows[i].LastActor.Describe() })
 		g.AddColumnIfUsed("DETAIL", func(i int) string { return rows[i].Note() })
-		defer x.LimitNote(more, len(rows))
-		return x.Table(g, "no barriers; request one with: weir group barrier "+c.Group+" NAME")
+		return x.PrintList("barriers", rows, more, g, "no barriers; request one with: weir group barrier "+c.Group+" NAME")
 	})
 }
 
@@ -224,8 +213,7 @@ func (c *groupBarriers) show(ctx context.Context, x *call.Call, api *client.Clie
 		{"opened", row.Opened + call.DescribeIf(row.Origin() != "", " by %s", row.Origin())},
 		{"action", row.LastActor.Describe()},
 	}
-	facts = slices.DeleteFunc(facts, func(pair [2]string) bool { return pair[1] == "" })
-	return cmp.Or(x.PrintFacts(facts), x.PrintRecord(row.Record, true), printMissingShards(x, row))
+	return cmp.Or(x.PrintFacts(call.PresentFacts(facts...)), x.PrintRecord(row.Record, true), printMissingShards(x, row))
 }
 
 // printMissingShards lists the shards that an open barrier waits for, if any.
@@ -240,5 +228,5 @@ func printMissingShards(x *call.Call, b *show.GroupBarrier) error {
 	if rest := int(b.Shards-b.Arrived) - len(b.Missing); rest > 0 {
 		g.Add(fmt.Sprintf("and %d more", rest), "")
 	}
-	return cmp.Or(x.PrintLine(""), x.Table(g, ""))
+	return x.TableBelow(g)
 }

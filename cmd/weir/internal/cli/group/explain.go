@@ -58,10 +58,7 @@ func (c *groupExplain) Run(x *call.Call) error {
 		for _, n := range placement.Nodes {
 			g.Add(n.Node, n.Text)
 		}
-		if err := x.PrintLine(""); err != nil {
-			return err
-		}
-		return x.Table(g, "")
+		return x.TableBelow(g)
 	})
 }
 
@@ -112,9 +109,7 @@ func (c *groupHistory) Run(x *call.Call, parent *Commands) error {
 			return err
 		}
 		owners := show.Ownerships(r.GetRecords(), shard)
-		if x.AsJSON() {
-			return x.JSON(map[string]any{"group": c.Group, "shard": c.Shard, "owners": owners})
-		}
-		return x.Table(show.OwnersGrid(owners, time.Now()), fmt.Sprintf("shard %s has had no owner yet", c.Shard))
+		return x.JSONOrTable(map[string]any{"group": c.Group, "shard": c.Shard, "owners": owners},
+			show.OwnersGrid(owners, time.Now()), fmt.Sprintf("shard %s has had no owner yet", c.Shard))
 	})
 }

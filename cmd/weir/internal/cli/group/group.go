@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"google.golang.org/grpc"
-
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
 	"github.com/weir-project/weir/cmd/weir/internal/cli/cluster"
@@ -113,21 +111,13 @@ func (c *groupCreate) Run(x *call.Call) error {
 	if err != nil {
 		return err
 	}
-	header, err := x.Header(c.Mutation)
-	if err != nil {
-		return err
-	}
 	settings := c.settings()
 	req := &weirv1.CreateGroupRequest{
-		Header: header, Name: c.Name, Count: c.Shards, Placement: rules,
+		Name: c.Name, Count: c.Shards, Placement: rules,
 		MaxShardsPerWorker: settings.GetMaxShardsPerWorker(), Protected: settings.GetProtected(), MaxFailingShards: c.MaxFailingShards,
 		CheckpointEveryMs: intervalMS(c.CheckpointEvery),
 	}
-	return x.Mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
-		r, err := weirv1.NewGroupsClient(conn).CreateGroup(ctx, req)
-		if err != nil {
-			return err
-		}
+	return x.Send(c.Mutation, weirv1.NewGroupsClient(x).CreateGroup, req, func(_ context.Context, r *weirv1.CreateGroupResponse) error {
 		if c.Named {
 			return x.PrintDone(r.GetHeader(), call.Done{Group: c.Name}, "group %s is created; add shards with: weir group add %s SHARD...", c.Name, c.Name)
 		}
@@ -159,17 +149,9 @@ func (c *groupUpdate) Run(x *call.Call) error {
 	if err != nil {
 		return err
 	}
-	header, err := x.Header(c.Mutation)
-	if err != nil {
-		return err
-	}
-	req.Header, req.Name, req.Placement = header, c.Group, rules
+	req.Name, req.Placement = c.Group, rules
 	req.UpdateFields = slices.Concat(fields, req.GetUpdateFields())
-	return x.Mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
-		r, err := weirv1.NewGroupsClient(conn).UpdateGroup(ctx, req)
-		if err != nil {
-			return err
-		}
+	return x.Send(c.Mutation, weirv1.NewGroupsClient(x).UpdateGroup, req, func(ctx context.Context, r *weirv1.UpdateGroupResponse) error {
 		if !c.Given() && c.MaxShardsPerWorker == nil && (c.MaxFailingShards != nil || c.ClearAction || c.CheckpointEvery != nil) {
 			return x.PrintDone(r.GetHeader(), call.Done{Group: c.Group}, "the settings of group %s are updated", c.Group)
 		}
@@ -189,16 +171,8 @@ type groupPause struct {
 
 // Run pauses a group.
 func (c *groupPause) Run(x *call.Call) error {
-	header, err := x.Header(c.Mutation)
-	if err != nil {
-		return err
-	}
-	req := &weirv1.PauseGroupRequest{Header: header, Name: c.Group}
-	return x.Mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
-		r, err := weirv1.NewGroupsClient(conn).PauseGroup(ctx, req)
-		if err != nil {
-			return err
-		}
+	req := &weirv1.PauseGroupRequest{Name: c.Group}
+	return x.Send(c.Mutation, weirv1.NewGroupsClient(x).PauseGroup, req, func(_ context.Context, r *weirv1.PauseGroupResponse) error {
 		return x.PrintDone(r.GetHeader(), call.Done{Group: c.Group, Warnings: x.Warn(x.Stragglers(c.Group))},
 			"group %s is paused, and its shards are stopping; resume it with: weir group resume %s", c.Group, c.Group)
 	})
@@ -217,16 +191,8 @@ func (c *groupResume) Run(x *call.Call) error {
 	if c.Failed && len(c.Shard) > 0 {
 		return call.Usage("--failed cannot be combined with names of shards").Next("use one of the two")
 	}
-	header, err := x.Header(c.Mutation)
-	if err != nil {
-		return err
-	}
-	req := &weirv1.ResumeGroupRequest{Header: header, Name: c.Group, Shards: c.Shard, Failed: c.Failed}
-	return x.Mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
-		r, err := weirv1.NewGroupsClient(conn).ResumeGroup(ctx, req)
-		if err != nil {
-			return err
-		}
+	req := &weirv1.ResumeGroupRequest{Name: c.Group, Shards: c.Shard, Failed: c.Failed}
+	return x.Send(c.Mutation, weirv1.NewGroupsClient(x).ResumeGroup, req, func(ctx context.Context, r *weirv1.ResumeGroupResponse) error {
 		result := fmt.Sprintf("the failed shards of group %s are resumed", c.Group)
 		switch {
 		case len(c.Shard) > 0:
@@ -246,8 +212,8 @@ func (c *groupResume) Run(x *call.Call) error {
 // notePause says why resumed shards do not start. It is best effort: the command has succeeded either way.
 func notePause(ctx context.Context, x *call.Call, group string) {
 	r, _ := weirv1.NewGroupsClient(x.API).GetGroup(ctx, &weirv1.GetGroupRequest{Name: group, SettingsOnly: true})
-	if r.GetGroup().GetStatus() == weirv1.GroupStatus_GROUP_STATUS_PAUSED && !x.AsJSON() {
-		x.Note("weir: group %s is still paused; end the pause with: weir group resume %s", group, group)
+	if r.GetGroup().GetStatus() == weirv1.GroupStatus_GROUP_STATUS_PAUSED {
+		x.Remark("weir: group %s is still paused; end the pause with: weir group resume %s", group, group)
 	}
 }
 
@@ -259,16 +225,8 @@ type groupRemove struct {
 
 // Run removes a group.
 func (c *groupRemove) Run(x *call.Call) error {
-	header, err := x.Header(c.Mutation)
-	if err != nil {
-		return err
-	}
-	req := &weirv1.RemoveGroupRequest{Header: header, Name: c.Group}
-	return x.Mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
-		r, err := weirv1.NewGroupsClient(conn).RemoveGroup(ctx, req)
-		if err != nil {
-			return err
-		}
+	req := &weirv1.RemoveGroupRequest{Name: c.Group}
+	return x.Send(c.Mutation, weirv1.NewGroupsClient(x).RemoveGroup, req, func(ctx context.Context, r *weirv1.RemoveGroupResponse) error {
 		warnings := append(liveWorkers(ctx, x, c.Group), x.Stragglers(c.Group)...)
 		defer x.NoteProblems(warnings) // after the note of a replay
 		return x.PrintDone(r.GetHeader(), call.Done{Group: c.Group, Warnings: call.ProblemRows(warnings)},
@@ -291,9 +249,7 @@ func liveWorkers(ctx context.Context, x *call.Call, group string) []*weirv1.Prob
 	if live == 0 {
 		return nil
 	}
-	return []*weirv1.Problem{{
-		Reason: "GROUP_HAS_WORKERS", Severity: weirv1.ProblemSeverity_PROBLEM_SEVERITY_WARNING,
-		Detail: fmt.Sprintf("group %s still has %s, and a worker that restarts with a count creates the group again", group, call.Count(live, "live worker")),
-		Remedy: "shut the workers down, and stop whatever restarts them",
-	}}
+	detail := fmt.Sprintf("group %s still has %s, and a worker that restarts with a count creates the group again",
+		group, call.Count(live, "live worker"))
+	return []*weirv1.Problem{call.Warning("GROUP_HAS_WORKERS", detail, "shut the workers down, and stop whatever restarts them")}
 }

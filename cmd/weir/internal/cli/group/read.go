@@ -24,15 +24,11 @@ func (c *groupList) Run(x *call.Call) error {
 		if err != nil {
 			return err
 		}
-		rows := make([]show.Group, 0, len(all))
+		rows := show.Rows(all, show.GroupRow)
 		g := show.NewGrid("NAME", "KIND", "HEALTH", "SHARDS", "RUNNING", "WORKERS", "REASON")
-		for _, group := range all {
-			row := show.GroupRow(group)
-			rows = append(rows, row)
-			var reasons []string
-			for i := range row.Concerns {
-				reasons = append(reasons, row.Concerns[i].Reason)
-			}
+		for i := range rows {
+			row := &rows[i]
+			reasons := show.Rows(row.Concerns, func(c show.Concern) string { return c.Reason })
 			g.Add(row.Name, row.Kind(), row.Health, call.Number(uint64(row.Shards)), call.Number(uint64(row.Running)), call.Number(uint64(row.Workers)),
 				strings.Join(reasons, ","))
 		}
@@ -154,10 +150,7 @@ func printGroup(x *call.Call, row *show.Group) error {
 	}
 	g.AddColumnIfUsed("VERSION", func(i int) string { return row.Nodes[i].Version })
 	g.AddColumnIfUsed("LABELS", func(i int) string { return show.Labels(row.Nodes[i].Labels) })
-	if err := x.PrintLine(""); err != nil {
-		return err
-	}
-	return x.Table(g, "")
+	return x.TableBelow(g)
 }
 
 type groupShards struct {
@@ -207,9 +200,6 @@ func (c *groupShards) Run(x *call.Call) error {
 			rows = append(rows, row)
 			g.Add(row.Name, row.Phase, row.Node, row.Token, show.Clock(shard.GetSinceUnixMs(), time.Now()))
 		}
-		if x.AsJSON() {
-			return x.JSON(map[string]any{"shards": rows, "more": more})
-		}
 		if slices.ContainsFunc(rows, func(row show.Shard) bool { return row.Predecessors != "" }) {
 			g.AddColumnIfUsed("COUNT", func(i int) string { return call.UnlessZero(uint64(rows[i].Count)) })
 		}
@@ -217,8 +207,7 @@ func (c *groupShards) Run(x *call.Call) error {
 		g.AddColumnIfUsed("LOAD/S", func(i int) string { return call.UnlessZero(rows[i].LoadPerSecond) })
 		g.AddColumnIfUsed("TOTAL LOAD", func(i int) string { return call.UnlessZero(rows[i].Load) })
 		g.AddColumnIfUsed("PROBLEM", func(i int) string { return rows[i].Problem() })
-		defer x.LimitNote(more, len(rows))
-		return x.Table(g, "no shards match")
+		return x.PrintList("shards", rows, more, g, "no shards match")
 	})
 }
 

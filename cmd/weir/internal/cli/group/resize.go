@@ -7,8 +7,6 @@ import (
 	"strconv"
 	"time"
 
-	"google.golang.org/grpc"
-
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
@@ -45,18 +43,13 @@ func (c *groupResize) Run(x *call.Call) error {
 	case c.Shards == 0 && !c.Manual:
 		return call.Usage("no new size is given").Next("pass --shards with a number from 1 to %d, or --min, --max and --split-load", fsm.MaxShardsPerCommand)
 	}
-	var err error
-	req.Header, err = x.Header(c.Mutation)
-	if err != nil {
-		return err
-	}
 	return c.send(x, req)
 }
 
 func (c *groupResize) send(x *call.Call, req *weirv1.ResizeGroupRequest) error {
 	var header *weirv1.ResponseHeader
-	err := x.Mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
-		r, err := weirv1.NewGroupsClient(conn).ResizeGroup(ctx, req)
+	err := x.Mutate(c.Mutation, req, func(ctx context.Context) error {
+		r, err := weirv1.NewGroupsClient(x.API).ResizeGroup(ctx, req)
 		header = r.GetHeader()
 		return err
 	})
@@ -177,8 +170,8 @@ func (c *reshardFlags) run(x *call.Call, verb string, complete func(context.Cont
 		return err
 	}
 	var r *weirv1.ReshardResponse
-	err = x.Mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) (err error) {
-		r, err = weirv1.NewGroupsClient(conn).Reshard(ctx, req)
+	err = x.Mutate(c.Mutation, req, func(ctx context.Context) (err error) {
+		r, err = weirv1.NewGroupsClient(x.API).Reshard(ctx, req)
 		return err
 	})
 	if err != nil || c.DryRun {

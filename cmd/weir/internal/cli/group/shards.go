@@ -10,7 +10,6 @@ import (
 
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
-	"google.golang.org/grpc"
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/cli/call"
@@ -70,14 +69,14 @@ func (c *shardChange) run(x *call.Call, verb string, request func(names []string
 	if err != nil {
 		return err
 	}
-	return x.Mutate(c.Mutation, whole, func(_ context.Context, conn grpc.ClientConnInterface) error {
+	return x.Mutate(c.Mutation, whole, func(context.Context) error {
 		var last *weirv1.ResponseHeader
 		sent, changed, noted := 0, uint64(0), time.Now()
 		for batch := range slices.Chunk(names, ShardsPerRequest) {
 			req := request(batch)
-			r, err := sendBatch(x, conn, req, whole.GetHeader(), sent)
+			r, err := sendBatch(x, req, whole.GetHeader(), sent)
 			if err != nil {
-				return afterBatches(err, sent)
+				return afterRequests(err, sent, fmt.Sprintf("the first %d shards are done", sent))
 			}
 			last = r.GetHeader()
 			sent += len(batch)
@@ -104,27 +103,14 @@ func (c *shardChange) run(x *call.Call, verb string, request func(names []string
 
 // sendBatch sends the batch that follows the given number of names. The ids of later batches are derived from the command's, so
 // repeating the command with --request-id completes it.
-func sendBatch(x *call.Call,
-	conn grpc.ClientConnInterface, req *weirv1.ChangeShardsRequest, first *weirv1.RequestHeader, sent int,
-) (*weirv1.ChangeShardsResponse, error) {
+func sendBatch(x *call.Call, req *weirv1.ChangeShardsRequest, first *weirv1.RequestHeader, sent int) (*weirv1.ChangeShardsResponse, error) {
 	req.Header = first
 	if sent > 0 {
 		req.Header = &weirv1.RequestHeader{RequestId: fmt.Sprintf("%.16x#%d", sha256.Sum256([]byte(first.GetRequestId())), sent), By: first.GetBy()}
 	}
 	ctx, cancel := context.WithTimeout(x.Context, x.Flags.Timeout)
 	defer cancel()
-	return weirv1.NewGroupsClient(conn).ChangeShards(ctx, req)
-}
-
-// afterBatches adds to an error that the earlier batches have been applied.
-func afterBatches(err error, sent int) error {
-	if sent == 0 {
-		return err
-	}
-	e := *call.Classify(err)
-	m := e.Parts()
-	m.Summary = fmt.Sprintf("the first %d shards are done, but then: %s", sent, call.SummaryOf(&e))
-	return call.Saying(e, m)
+	return x.API.ChangeShards(ctx, req)
 }
 
 // names returns the distinct names of the arguments and the file. It checks them all before any is sent.
@@ -179,4 +165,15 @@ func parseShardNames(raw []byte) (names []string, _ error) {
 		names = append(names, name)
 	}
 	return names, nil
+}
+
+// afterRequests adds to an error what the command's earlier requests have applied, unless it has sent nothing.
+func afterRequests(err error, sent int, applied string) error {
+	if sent == 0 {
+		return err
+	}
+	e := call.Classify(err)
+	m := e.Parts()
+	m.Summary = applied + ", but then: " + call.SummaryOf(e)
+	return call.Saying(*e, m)
 }

@@ -52,9 +52,8 @@ func (c *groupWatermark) read(x *call.Call) (resp *weirv1.GetWatermarkResponse, 
 }
 
 func (c *groupWatermark) await(x *call.Call, before *weirv1.GetWatermarkResponse) (*weirv1.GetWatermarkResponse, error) {
-	if holder := before.GetHolder(); !x.AsJSON() {
-		x.Note("the watermark is %d, and has yet to reach %d%s", before.GetWatermark(), c.Wait, call.DescribeIf(holder != nil, "; %s", holder.GetDetail()))
-	}
+	holder := before.GetHolder()
+	x.Remark("the watermark is %d, and has yet to reach %d%s", before.GetWatermark(), c.Wait, call.DescribeIf(holder != nil, "; %s", holder.GetDetail()))
 	ctx, cancel := context.WithTimeout(x.Context, c.For)
 	defer cancel()
 	reached, err := x.API.WaitWatermark(ctx, c.Group, c.Wait)
