@@ -123,8 +123,8 @@ func (c *sinkRelease) checkIdle(ctx context.Context, x *call.Call, db sqltoken.C
 	}
 	claims, known := first[c.owner()]
 	if !known {
-		return 0, call.CommandError(client.Rejected, reasonUnknownClaim, "the sink has no claim of %s; its claims belong to", c.owner()).
-			Because("%s", strings.Join(slices.Sorted(maps.Keys(first)), ", "))
+		return 0, call.CommandError(client.Rejected, reasonUnknownClaim, "the sink has no claim of %s", c.owner()).
+			Because("its claims belong to %s", strings.Join(slices.Sorted(maps.Keys(first)), ", "))
 	}
 	defer x.WhileWorking("watching the sink for writes")()
 	for end := time.Now().Add(c.Watch); len(claims) > 0 && time.Now().Before(end); {

@@ -117,7 +117,7 @@ func sendBatch(x *call.Call, req *weirv1.ChangeShardsRequest, first *weirv1.Requ
 func (c *shardChange) names(x *call.Call) ([]string, error) {
 	for _, name := range c.Shard {
 		if name == "-" {
-			return nil, call.Usage("to read names from standard input, use").Because("--file -")
+			return nil, call.Usage("- is not the name of a shard").Next("to read names from standard input, use: --file -")
 		}
 		if err := fsm.CheckShardName(name); err != nil {
 			return nil, call.Usage("%v", err)
