@@ -1,6 +1,6 @@
 // Package explore is a bounded model checker for the real state machine and a model of the nodes that execute its orders.
 //
-// It uses only the public API of package fsm, and must not depend on transports, clocks, Raft or the node runtime.
+// It uses only the public API of packages fsm and scenario, and must not depend on transports, clocks, Raft or the node runtime.
 //
 // A [World] is a model with a few nodes, tables and barriers and a set of enabled commands. [Explore] searches its reachable
 // states breadth first. The actions are user requests, node reports (including late, duplicate and reordered ones), expiries,

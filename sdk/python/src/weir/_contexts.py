@@ -1,11 +1,19 @@
 """Helpers for the context managers that every transaction enters."""
 
-from contextlib import nullcontext
-from typing import TypeVar
+from contextlib import AbstractContextManager
+from typing import TypeVar, cast
 
 T = TypeVar("T")
 
-NOTHING = nullcontext()
+
+class _Nothing:
+    """Is `nullcontext`, with methods that run no Python. A transaction enters it several times."""
+
+    __enter__ = staticmethod(type(None))
+    __exit__ = staticmethod("".format)  # takes any arguments, and returns a false value
+
+
+NOTHING = cast(AbstractContextManager[None], _Nothing())
 
 
 def without(transactions: tuple[T, ...], ended: T) -> tuple[T, ...]:

@@ -142,8 +142,8 @@ class Ownership:
     def note_progress(self) -> None:
         self.progressed_at = now()
         self.has_worked = True
-        self.clear_stall(RETRYING)
-        self.clear_stall(POLL_FAILED)
+        self._stalls.pop(RETRYING, None)
+        self._stalls.pop(POLL_FAILED, None)
 
     def in_long_write(self) -> bool:
         return any(now() - began >= LONG_WRITE for began in self.open_blocks.copy().values())

@@ -42,8 +42,9 @@ class Outage:
             ownership_of(shard).set_stall(self, "SHARD_DATABASE_WAIT", detail, streak.since, OUTAGE_STALL, streak.until)
 
     def end(self, shard: Shard) -> None:
-        self._streak = None
-        ownership_of(shard).clear_stall(self)
+        if self._streak:
+            self._streak = None
+            ownership_of(shard).clear_stall(self)
 
 
 class Attempt:

@@ -39,8 +39,7 @@ class PsycopgLink(LibpqLink):
 
     def _can_commit(self) -> bool:
         """In a pipeline, the status is that of the last synchronization."""
-        pgconn = self.connection.pgconn
-        return pgconn.transaction_status == PQTRANS_INTRANS and not pgconn.pipeline_status
+        return self.connection.pgconn.transaction_status == PQTRANS_INTRANS and not self.connection._pipeline
 
     def send_hold(self, idle: float) -> None:
         with self.connection.lock:

@@ -79,7 +79,7 @@ class PyMySQLLink(MySQL):
         if hold := session.holds.get(self.owner.parallel) or self._prepare_hold():
             self.is_dirty = self._is_sent = True
             session.take(slot, idle)
-            hold.send(self.connection, previous.encoded_lock + slot.encoded_lock + slot.encoded_row)
+            hold.send(self.connection, slot.encoded_lock + previous.encoded_lock + slot.encoded_lock + slot.encoded_row)
 
     def hold(self, idle: float) -> bool:
         """If the short hold fails, the full one waits for the slot, or finds the cause."""
@@ -115,7 +115,7 @@ class PyMySQLLink(MySQL):
     def _prepare_hold(self) -> Prepared | None:
         """Parsing would take a third of the server's time for the hold."""
         try:
-            hold = Prepared(self.connection, self.expand(sql.MYSQL_HOLD_AGAIN), *[VAR_STRING] * 4, LONGLONG)
+            hold = Prepared(self.connection, self.expand(sql.MYSQL_HOLD_AGAIN), *[VAR_STRING] * 5, LONGLONG)
         except Exception as error:
             if error.args[:1] != (TOO_MANY_STATEMENTS,):
                 raise

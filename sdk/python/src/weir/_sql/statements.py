@@ -133,7 +133,8 @@ MYSQL_HOLD = """wait_timeout = ${idle}, autocommit = 0,
   autocommit = IF(GET_LOCK(${lock}, @@innodb_lock_wait_timeout) AND NOT (${read_only})
     AND EXISTS (SELECT 1 FROM weir_shard_fence WHERE ${own} ${locking}), 0, 1)"""
 MYSQL_HOLD_AGAIN = """SET unique_checks = 1,
-  autocommit = IF(RELEASE_LOCK(?) AND GET_LOCK(?, 0) AND NOT (${read_only})
+  autocommit = IF((IS_USED_LOCK(?) = CONNECTION_ID() OR RELEASE_LOCK(?) AND GET_LOCK(?, 0))
+  AND CAST(@@read_only AS CHAR) IN ('0', 'OFF')
   AND EXISTS (SELECT 1 FROM weir_shard_fence
     WHERE table_name = CONVERT(UNHEX(?) USING utf8mb4) COLLATE utf8mb4_bin AND start_key = '' AND cluster = UNHEX(?)
       AND epoch = ? AND claim = 0 AND released = 0 ${locking}), 0, 1)"""
