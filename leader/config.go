@@ -44,7 +44,8 @@ type Config struct {
 	// SinceBulk returns how long ago the state machine was last busy with an entry that takes long on every server. The leader does
 	// not count that time towards stepping down. It must not block. Nil means never.
 	SinceBulk func() time.Duration
-	// Changed returns a channel that is closed when the next entry is applied.
+	// Changed returns a channel that is closed when the next entry is applied. If it is nil, the leader polls the Viewer. Only the
+	// simulation needs that, because its tasks can wait for timers but not for channels.
 	Changed func() <-chan struct{}
 	// Appends holds when this process received log entries; it outlives terms.
 	Appends *fence.Appends
@@ -79,7 +80,6 @@ func (c *Config) Validate() error {
 		{"Proposer", c.Proposer != nil},
 		{"Viewer", c.Viewer != nil},
 		{"Confirm", c.Confirm != nil},
-		{"Changed", c.Changed != nil},
 		{"Appends", c.Appends != nil},
 		{"Clock", c.Clock != nil},
 		{"Timers", c.Timers != nil},

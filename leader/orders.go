@@ -27,7 +27,10 @@ func (r *leaderTerm) reconcileLoop(ctx context.Context) error {
 	t := r.cfg.Timers.NewTimer(reconcileEvery)
 	defer t.Stop()
 	for ctx.Err() == nil {
-		changed := r.cfg.Changed() // before the view is taken, so that no entry is missed
+		var changed <-chan struct{}
+		if r.cfg.Changed != nil {
+			changed = r.cfg.Changed() // before the view is taken, so that no entry is missed
+		}
 		began := r.cfg.Clock.Now()
 		loopOf(ctx).progress()
 		outstanding, err := r.reconcile(began)
@@ -38,7 +41,7 @@ func (r *leaderTerm) reconcileLoop(ctx context.Context) error {
 		ended := r.cfg.Clock.Now()
 		took := clock.MaxElapsed(began, ended)
 		t.Stop()
-		if outstanding { // retransmissions become due without a change
+		if outstanding || changed == nil { // retransmissions become due without a change
 			t.Reset(reconcileEvery)
 		}
 		r.awaitRound(ctx, t, changed, ended, min(restFactor*took, reconcileEvery))

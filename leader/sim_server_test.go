@@ -93,7 +93,6 @@ func (s *simServer) boot() {
 		Proposer: s, Confirm: s.confirm, Viewer: s, Appends: s.appends, Clock: s.clock, Timers: simTimers{s}, Timing: s.w.timing,
 		Limits: scheduler.DefaultLimits(), StepDown: s.stepDown, Logger: hclog.NewNullLogger(),
 		LeaderAddress: func() string { return "" }, WallMS: func() int64 { return 0 },
-		Changed: func() <-chan struct{} { return nil }, // the simulation schedules each round itself
 	}
 	s.on(s.w.upTo(50*time.Millisecond), s.poll)
 }
