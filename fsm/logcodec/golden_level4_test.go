@@ -95,5 +95,5 @@ func (l *levelLog) reportShard(groupName, name string, worker fsm.Node, report f
 	report.Epoch = l.apply(fsm.Level1, &fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: row.ID, To: worker.Name}).Epoch
 	l.apply(fsm.Level1, &fsm.ReportPlacements{Node: worker.Name, Incarnation: worker.Incarnation, Reports: []fsm.PlacementReport{report}})
 	shard, _, _ := l.state.Shard(group, name)
-	return shard
+	return shard.Table
 }

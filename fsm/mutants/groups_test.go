@@ -42,7 +42,7 @@ func groupIsolationMutants() []mutant {
 		},
 		{
 			id: "changefeed-found-as-group", breaks: "a command for groups changes a changefeed",
-			file: "fsm/group.go", old: "ok && f.IsGroup() {", new: "ok {",
+			file: "fsm/group_read.go", old: "d.ChangefeedByID(id); f.IsGroup() {", new: "d.ChangefeedByID(id); f.ID != 0 {",
 		},
 		{
 			id: "shard-is-split", breaks: "an operator splits or removes a shard",

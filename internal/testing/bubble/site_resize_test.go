@@ -78,7 +78,7 @@ func (a *app) layout() (all []string) {
 	view := a.site.AwaitLeader().View()
 	group, _ := view.Group(a.name)
 	for shard := range view.Shards(group.ID) {
-		all = append(all, group.KeysOf(&shard).String())
+		all = append(all, group.KeysOf(&shard.Table).String())
 	}
 	slices.Sort(all)
 	return all
