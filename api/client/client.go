@@ -113,7 +113,6 @@ type Client struct {
 	standby       standby
 	discovering   sync.Once
 	stopDiscovery func() // set by discovering
-
 }
 
 // New returns a client that connects on first use.

@@ -13,7 +13,7 @@ import (
 // fleet is the workers of one group, or all nodes that run changefeeds.
 type fleet struct {
 	group    fsm.Group // zero for the nodes that run changefeeds
-	nodes    []*node        // possible destinations, sorted by name
+	nodes    []*node   // possible destinations, sorted by name
 	draining []*node
 	ops      operatorStats
 	// shards counts the placements on all its nodes, whether they are usable or not. members is a hash of the usable ones.
