@@ -42,9 +42,8 @@ class Outage:
             ownership_of(shard).set_stall(self, "SHARD_DATABASE_WAIT", detail, streak.since, OUTAGE_STALL, streak.until)
 
     def end(self, shard: Shard) -> None:
-        if self._streak:
-            self._streak = None
-            ownership_of(shard).clear_stall(self)
+        self._streak = None
+        ownership_of(shard).clear_stall(self)
 
 
 class Attempt:
